@@ -68,15 +68,16 @@ simulate: simulator ## whole clusters in virtual time, as many as fit into some 
 	$(SIMULATOR) run --once-failed --jobs 2
 	$(SIMULATOR) mutations --known docs/simulator.md --for 3m --jobs 2
 	$(SIMULATOR) run --for $(BUDGET) --histories 4000 --jobs 2
+	$(SIMULATOR) run --for 30s --histories 500 --mode successors --jobs 2
 
 unseen: simulator ## two minutes of histories that nobody has seen before; what fails there is news
 	@first=$${FIRST:-$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}; \
 	    echo "Histories that nobody has seen before, from seed $$first on (make unseen FIRST=$$first repeats them):"; \
 	    $(SIMULATOR) run --for 2m --jobs 2 --from $$first
 
-histories: simulator ## the long evidence: HISTORIES=20000 from seed FIRST=1 on, MODE=brief
+histories: simulator ## the long evidence: HISTORIES=20000 from seed FIRST=10000001 on, MODE=brief
 	$(SIMULATOR) run --once-failed --jobs 2
-	$(SIMULATOR) run --histories $(HISTORIES) --from $${FIRST:-1} --mode $${MODE:-brief} --jobs 2
+	$(SIMULATOR) run --histories $(HISTORIES) --from $${FIRST:-10000001} --mode $${MODE:-brief} --jobs 2
 
 mutations: simulator ## looks for the first seed that shows each deliberate mistake, and writes them into docs/simulator.md
 	$(SIMULATOR) mutations --jobs 2 --write docs/simulator.md

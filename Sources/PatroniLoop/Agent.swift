@@ -203,7 +203,7 @@ package actor Agent {
             // While this standby streams from the leader, the leader's reports tell it nothing new.
             let isStreaming = look.status.running?.isStreaming == true
             let isAwaited = name == cluster?.leader?.name && !isStreaming
-            let isCounted = settings.managesSynchronousStandbys && cluster?.leader?.name == me
+            let isCounted = (settings.managesSynchronousStandbys || settings.sealsAlways) && cluster?.leader?.name == me
             // The member may miss the leader, too, or have sealed.
             let isInDoubt = contact.silence.missed(at: now) != nil
             if isAwaited || isCounted || isInDoubt { Task { await self.reconsider(name) } }

@@ -33,6 +33,11 @@ package protocol ConfigurationStore: Sendable {
     /// Writes `/sync` on condition of its version, and with it takes the leader key from any holder. Without
     /// ``StoreAbilities/transactions`` the key follows a moment later, and may be missing when the answer is `unknown`.
     func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderKeyAnswer
+    /// The same by the key `successors`. Without ``StoreAbilities/transactions`` an election may come between the two writes, so
+    /// the leader key is taken from `leader` only.
+    func succeed(
+        _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer
 
     // MARK: what the leader and the members write
 
@@ -61,6 +66,8 @@ package protocol ConfigurationStore: Sendable {
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome
     /// Here nil means "only if the key is absent or its version unknown to us", as Patroni does.
     func writeSync(_ state: SyncState, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
+    /// Here, too, nil means "only if the key is absent". Each write makes a new version, also of the same list.
+    func writeSuccessors(_ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
 
     // MARK: the initialize key
 
@@ -116,6 +123,7 @@ package enum StoreChange: Sendable, Hashable {
     case leader(MemberName?)
     case configuration
     case failover
+    /// `/sync` or `successors`.
     case sync
     /// The leader's position; replicas wake up on it.
     case status

@@ -8,4 +8,10 @@ package enum LeaderClaim: Sendable, Hashable {
     case renewal
     /// `/sync` names this member: the key is taken from any holder.
     case takeover
+    /// `successors` names this member: the key is taken from this holder, or when it is free.
+    case succession(of: String)
+
+    package func replaces(_ holder: String?) -> Bool {
+        self == .takeover || holder.map { self == .succession(of: $0) } == true
+    }
 }

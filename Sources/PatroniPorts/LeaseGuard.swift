@@ -13,6 +13,8 @@ package protocol LeaseGuard: Sendable {
     /// From `moment` on the agent suspends PostgreSQL, unless it gives another moment before. A machine that slept through
     /// that moment must not go on writing when it wakes up.
     func holdsWrites(from moment: Moment?)
+    /// A process of its own ends PostgreSQL at the moment that ``allowWrites(until:)`` names.
+    var hasFencer: Bool { get }
     /// Why no promotion may happen here; nil: it may. Asked right before a promotion, and may take a moment.
     var obstacle: String? { get async }
     /// Why not even a running primary may go on here; nil: it may.
@@ -27,6 +29,7 @@ package protocol LeaseGuard: Sendable {
 extension LeaseGuard {
     package func leads(until end: Moment?) {}
     package func holdsWrites(from moment: Moment?) {}
+    package var hasFencer: Bool { false }
     package var defect: String? { nil }
     package var summary: String? { nil }
     package func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}

@@ -36,6 +36,41 @@ extension IntegrationTests {
             }
         }
 
+        /// The lease is longer than any wait of this test, so only the successors' promises can end the primary.
+        @Test func `with sealed_failover always the fencer and a standby don't wait for the lease`() async throws {
+            var options = ClusterOptions()
+            options.dynamic = ["ttl: 900", "loop_wait: 2", "retry_timeout: 3", "sealed_failover: always"]
+            options.dynamicPostgres = ["use_pg_rewind: true"]
+            try await TestCluster.with(.etcd3, options: options) { cluster in
+                let old = try await cluster.waitForLeader()
+                try await cluster.write("CREATE TABLE away (t text)")
+                try await eventually("both standbys are successors") {
+                    let list = try? await JSON.parse(cluster.key("successors"))
+                    return list?["standbys"]?.array?.count == 2 ? true : nil
+                }
+                #expect(try await cluster.key("sync") == "")
+                // Heartbeats carry the new list once the leader has read the store's answer.
+                try await eventually("the leader knows its list") {
+                    try await old.rest("GET", "/metrics").body.contains(#/patroni_successors\{.*\} 2/#) ? true : nil
+                }
+                try await cluster.write("INSERT INTO away VALUES ('before')")
+                old.agent?.send(SIGSTOP)
+                let new = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
+                #expect(await old.postmasterPID() == nil)
+                #expect(await new.logged("without waiting for its lock to expire"))
+
+                old.agent?.send(SIGCONT)
+                try await cluster.waitForStreaming(old, within: .seconds(60))
+                #expect(await old.logged("the fencer ended PostgreSQL"))
+                try await Self.switchOff(cluster, by: new)
+            }
+        }
+
+        private static func switchOff(_ cluster: TestCluster, by leader: TestMember) async throws {
+            #expect(try await leader.control("edit-config -s sealed_failover=true --force").succeeded)
+            try await eventually("the list is withdrawn") { try await cluster.key("successors") == "{}" ? true : nil }
+        }
+
         /// When the last write was accepted before one was refused.
         private func lastWrite(to member: TestMember) async -> ContinuousClock.Instant? {
             var last: ContinuousClock.Instant?

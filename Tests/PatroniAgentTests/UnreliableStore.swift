@@ -101,6 +101,16 @@ final class UnreliableStore: ConfigurationStore {
             await store.takeOver(sync, ifVersion: ifVersion, by: deadline)
         }
     }
+    func succeed(
+        _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        await through(deadline, lost: .unknown(noAnswer), isLeader: true) {
+            await store.succeed(leader, writing: successors, ifVersion: ifVersion, by: deadline)
+        }
+    }
+    func writeSuccessors(_ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
+        await write(deadline) { await store.writeSuccessors(list, ifVersion: ifVersion, by: deadline) }
+    }
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         await write(deadline) { await store.publishMember(value, by: deadline) }
     }

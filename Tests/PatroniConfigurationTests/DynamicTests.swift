@@ -58,6 +58,20 @@ import Testing
         #expect(try DynamicSettings(try tree(text)).settings.synchronousMode == mode)
     }
 
+    @Test(arguments: [
+        ("{}", nil, 2), ("{synchronous_mode: on}", TakeoverList.Key.sync, 2), ("{sealed_failover: Always}", .successors, 5),
+        ("{sealed_failover: always, synchronous_mode: quorum}", .sync, 2),
+        ("{sealed_failover: always, sealed_failover_silence: 8s}", .successors, 8),
+        ("{sealed_failover: always, sealed_failover_silence: 0}", .successors, 2),
+        ("{sealed_failover: always, sealed_failover_silence: soon}", .successors, 5),
+        ("{sealed_failover: allways}", nil, 2), ("{sealed_failover: 'no', synchronous_mode: on}", nil, 2),
+        ("{sealed_failover: always, standby_cluster: {host: far}}", nil, 2),
+    ])
+    func `sealed failover has three values, and a silence`(text: String, key: TakeoverList.Key?, seconds: Int) throws {
+        let settings = try DynamicSettings(try tree(text)).settings
+        #expect(settings.takeoverKey == key && settings.takeoverSilence == .seconds(seconds))
+    }
+
     @Test func `old names count when the new ones are missing`() throws {
         #expect(try DynamicSettings(["master_start_timeout": 7]).settings.primaryStartTimeout == .seconds(7))
         let both = try DynamicSettings(["master_start_timeout": 7, "primary_start_timeout": 8])

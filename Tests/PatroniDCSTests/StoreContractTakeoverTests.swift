@@ -50,6 +50,34 @@ import Testing
         await b.close()
     }
 
+    @Test(arguments: StoreKind.allCases) func aSuccessorTakesTheKeyByTheNewestListOnly(kind: StoreKind) async throws {
+        let bench = try await StoreBench(kind)
+        let (a, b) = (try await bench.store("a"), try await bench.store("b"))
+        let (list, own) = (
+            TakeoverList(of: "a", ["b"], after: .seconds(5)), TakeoverList(of: "b", [], after: .seconds(5))
+        )
+        #expect(await a.acquireLeader(by: bench.soon()).isHeld)
+        #expect(await a.writeSuccessors(list, ifVersion: nil, by: bench.soon()).isWritten)
+        let seen = try await b.readNewest(by: bench.soon())
+        #expect(seen.successors.with(nil) == list && seen.sync.isEmpty)
+        let old = try #require(seen.successors.version)
+        #expect(await a.writeSuccessors(list, ifVersion: old, by: bench.soon()).isWritten)
+        #expect(await b.succeed("a", writing: own, ifVersion: old, by: bench.soon()).outcome == .lostTo(nil))
+        let newest = try #require(try await b.readNewest(by: bench.soon()).successors.version)
+        #expect(await b.succeed("a", writing: own, ifVersion: newest, by: bench.soon()).isHeld)
+        let cluster = try await a.readNewest(by: bench.soon())
+        #expect(cluster.leader?.name == "b" && cluster.successors.with(nil) == own && cluster.sync.isEmpty)
+        #expect(await a.renewLeader(by: bench.soon()).outcome == .lostTo("b"))
+        #expect(await a.writeSuccessors(list, ifVersion: newest, by: bench.soon()) == .conflict)
+        // Where the two writes are not one, the key stays with a member that was elected between them.
+        if !a.abilities.contains(.transactions), let version = cluster.successors.version {
+            #expect(await !a.succeed("c", writing: list, ifVersion: version, by: bench.soon()).isHeld)
+            #expect(await b.renewLeader(by: bench.soon()).isHeld)
+        }
+        await a.close()
+        await b.close()
+    }
+
     @Test(arguments: StoreKind.allCases) func ofSeveralOneTakesOver(kind: StoreKind) async throws {
         let bench = try await StoreBench(kind)
         let a = try await bench.store("a")

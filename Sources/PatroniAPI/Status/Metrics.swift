@@ -121,13 +121,22 @@ enum Metrics {
             "patroni_is_paused", "Value is 1 if auto failover is disabled, 0 otherwise.", snapshot.settings.isPaused)
     }
 
-    /// Only in synchronous mode: otherwise the page is the same as Patroni's.
+    /// Only where standbys may take over early: otherwise the page is the same as Patroni's. Alerts tell synchronous clusters by
+    /// their gauge, so asynchronous ones have another.
     private static func addSealing(_ snapshot: StatusSnapshot, to page: inout Page) {
-        guard snapshot.settings.isSynchronous else { return }
-        page.gauge(
-            "patroni_sealed_failover_possible",
-            "Value is 1 if synchronous standbys can take over without waiting for the leader's lease, 0 otherwise.",
-            snapshot.cluster.map { $0.sealingObstacle(snapshot.settings) == nil } ?? false)
+        guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways else { return }
+        let isPossible = snapshot.cluster.map { $0.sealingObstacle(snapshot.settings) == nil } ?? false
+        if snapshot.settings.isSynchronous {
+            page.gauge(
+                "patroni_sealed_failover_possible",
+                "Value is 1 if synchronous standbys can take over without waiting for the leader's lease, 0 otherwise.",
+                isPossible)
+        } else {
+            page.add(
+                "patroni_successors", "gauge",
+                "How many asynchronous standbys can take over without waiting for the leader's lease.",
+                String(isPossible ? snapshot.cluster?.successors.standbys.count ?? 0 : 0))
+        }
         page.add(
             "patroni_sealed_takeovers_total", "counter",
             "How often this node took over from a silent leader since the agent's start.",

@@ -50,9 +50,11 @@ struct WhyPage: Sendable {
         return ["members": .object(JSONObject(members)), "settings": .object(settings)]
     }
 
-    /// In synchronous mode: whether sealed failover is possible, or why a failover has to wait for the lease.
+    /// In synchronous mode and with `sealed_failover: always`: whether sealed failover is possible, or why a failover has to wait for the lease.
     private var sealing: JSONObject? {
-        guard snapshot.settings.isSynchronous, let cluster = snapshot.cluster else { return nil }
+        guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways, let cluster = snapshot.cluster else {
+            return nil
+        }
         let obstacle = cluster.sealingObstacle(snapshot.settings)
         return ["possible": .bool(obstacle == nil), "obstacle": obstacle.map { .string("\($0)") } ?? .null]
     }

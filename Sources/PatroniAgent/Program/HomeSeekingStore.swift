@@ -122,6 +122,12 @@ actor HomeSeekingStore: ConfigurationStore {
     nonisolated func takeOver(
         _ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment
     ) async -> LeaderKeyAnswer { await inner.takeOver(sync, ifVersion: ifVersion, by: deadline) }
+    nonisolated func succeed(
+        _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer { await inner.succeed(leader, writing: successors, ifVersion: ifVersion, by: deadline) }
+    nonisolated func writeSuccessors(
+        _ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment
+    ) async -> WriteOutcome { await inner.writeSuccessors(list, ifVersion: ifVersion, by: deadline) }
     nonisolated func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         await inner.publishMember(value, by: deadline)
     }

@@ -94,6 +94,12 @@ package struct DynamicSettings: Sendable, Hashable {
         }
         settings.isSynchronousModeStrict = reader.flag("synchronous_mode_strict")
         settings.allowsSealedFailover = reader.flag("sealed_failover")
+        settings.sealsAlways = reader.text("sealed_failover")?.lowercased() == "always"
+        if reader.whole("sealed_failover_silence") != nil {
+            let least = Int(Heartbeat.promise.wholeSeconds)
+            settings.sealedFailoverSilence = .seconds(
+                min(raised(reader, "sealed_failover_silence", to: least), Int(Int32.max)))
+        }
         settings.primaryRaceBackoff = .seconds(max(0, reader.whole("primary_race_backoff") ?? 0))
         settings.isFailsafeModeEnabled = reader.flag("failsafe_mode")
         settings.useSlots = reader.flag("postgresql.use_slots")

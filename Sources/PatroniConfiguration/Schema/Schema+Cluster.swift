@@ -153,8 +153,13 @@ extension Schema {
         dynamic("synchronous_mode_strict", .flag, false, "Commits wait even when no standby is there."),
         dynamic("synchronous_node_count", .whole(0...1000), 1, "How many standbys a commit waits for."),
         dynamic(
-            "sealed_failover", .flag, true,
-            "Synchronous standbys take over from a silent primary within seconds, whatever the ttl is."),
+            "sealed_failover", .choice(["off", "on", "always", "false", "true", "no", "yes", "0", "1"]), true,
+            "Standbys take over from a silent primary within seconds, whatever the ttl is. on: where commits wait for them; always: also where they don't."
+        ),
+        dynamic(
+            "sealed_failover_silence", .whole(2...Int64(Int32.max), unit: "s"), nil,
+            "How long the primary has to be silent for that; default: 2 where commits wait for standbys, 5 where they don't."
+        ),
         dynamic("failsafe_mode", .flag, false, "The primary stays when the store is gone but all members agree."),
         seconds(
             "primary_race_backoff", anySeconds, 0,

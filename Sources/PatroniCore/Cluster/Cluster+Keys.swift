@@ -30,6 +30,8 @@ package enum ClusterKey {
     package static let timeline = "timeline"
     /// Not one of Patroni's keys either: the plan of a major upgrade.
     package static let upgrade = "upgrade"
+    /// Nor is this one: the ``TakeoverList`` of an asynchronous cluster.
+    package static let successors = "successors"
 
     package static func member(_ name: MemberName) -> String { members + name.text }
 }
@@ -81,6 +83,7 @@ package struct ClusterReader: Sendable {
         case ClusterKey.failover:
             cluster.failover = stored.flatMap { FailoverRequest(stored: $0.value, version: $0.version) }
         case ClusterKey.sync: cluster.sync = SyncState(stored: stored?.value, version: stored?.version)
+        case ClusterKey.successors: cluster.successors = TakeoverList(stored: stored?.value, version: stored?.version)
         case ClusterKey.history: cluster.history = stored.flatMap { TimelineHistory(stored: $0.value) }
         case ClusterKey.timeline: cluster.claimedTimeline = stored.flatMap { Timeline(stored: $0.value) }
         case ClusterKey.upgrade: cluster.upgrade = stored.flatMap { MajorUpgrade(stored: $0.value) }

@@ -62,6 +62,7 @@ package struct Cluster: Sendable, Hashable {
         var members: [Member] = []
         var failover: FailoverRequest?
         var sync: SyncState = .none
+        var successors: TakeoverList = .noSuccessors
         var history: TimelineHistory?
         var failsafe: [MemberName: String]?
         var claimedTimeline: Timeline?
@@ -109,6 +110,12 @@ package struct Cluster: Sendable, Hashable {
     package var sync: SyncState {
         get { keys[0].sync }
         set { keys[0].sync = newValue }
+    }
+
+    /// The standbys that may take over from a silent leader where commits don't wait for them.
+    package var successors: TakeoverList {
+        get { keys[0].successors }
+        set { keys[0].successors = newValue }
     }
 
     package var history: TimelineHistory? {

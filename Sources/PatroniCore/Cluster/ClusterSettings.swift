@@ -23,6 +23,10 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var synchronousNodeCount = 1
     /// Synchronous standbys take over from a silent leader without waiting for its lease.
     package var allowsSealedFailover = true
+    /// Standbys also do so where commits don't wait for them.
+    package var sealsAlways = false
+    /// Nil: the default of the replication mode (``takeoverSilence``).
+    package var sealedFailoverSilence: Duration?
     /// A standby further behind is not synchronous; nil: however far.
     package var maximumLagOnSyncNode: ByteCount?
     package var isFailsafeModeEnabled = false

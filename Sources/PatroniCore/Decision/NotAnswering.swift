@@ -7,7 +7,7 @@ enum NotAnswering {
         [
             Rule(
                 "give-way",
-                "A primary that hasn't answered for half a ttl, or for 5 s where synchronous standbys can take over at once, serves nobody: kill it, so that it can't thaw beside the next one."
+                "A primary that hasn't answered for half a ttl, or for 5 s where standbys can take over at once, serves nobody: kill it, so that it can't thaw beside the next one."
             ) { now in
                 guard now.holdsLeaderKey, !now.isPaused, now.memory.role == .primary,
                     let since = now.memory.unresponsiveSince, now.observation.now - since >= patience(now)
@@ -29,6 +29,6 @@ enum NotAnswering {
 
     private static func patience(_ now: Situation) -> Duration {
         now.cluster?.sealingObstacle(now.settings) == nil
-            ? min(.seconds(5), now.settings.ttl / 2) : now.settings.ttl / 2
+            ? min(max(.seconds(5), now.settings.takeoverSilence), now.settings.ttl / 2) : now.settings.ttl / 2
     }
 }

@@ -1,7 +1,9 @@
 // The leader race, second half: is another member a better leader?
 
 enum RaceComparison {
-    static let rules: [Rule] = [
+    static let rules = withStore + withPeers + verdict
+
+    private static let withStore: [Rule] = [
         Rule(
             "older-timeline",
             "The recorded timeline was led by somebody; a second one of its number could never be told from it (HA-097)."
@@ -22,6 +24,9 @@ enum RaceComparison {
             }
             return .settled(.tooFarBehind(lag), again: .seconds(1))
         },
+    ]
+
+    static let withPeers: [Rule] = [
         Rule(
             "ask-the-others",
             "Positions in the store are a loop old; only the members themselves know where they are (HA-095)."
@@ -54,6 +59,9 @@ enum RaceComparison {
                 .settled(.peerHasPriority($0.name, theirs: priority($0, now), ours: ours), again: .seconds(1))
             }
         },
+    ]
+
+    private static let verdict: [Rule] = [
         Rule(
             "too-few-votes",
             "With quorum commit, only enough voters that are not ahead prove that no commit is missing (HA-102)."

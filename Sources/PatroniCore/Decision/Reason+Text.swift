@@ -108,6 +108,8 @@ extension Reason {
         case .enoughSeals(let members, let needed):
             "taking over from the silent leader: \(members.map(\.text).joined(separator: " and ")) "
                 + "\(members.count == 1 ? "has" : "have") given it up (\(needed) needed), and no acknowledged commit is missing here"
+        case .mostAdvancedSuccessor:
+            "taking over from the silent leader: no standby that answers has more WAL; commits that the leader had not sent are lost"
         case .leadsInSync: "taking over from the silent leader: /sync names this member already"
         case .promotedBySeals:
             "promoted self to leader in place of the silent one, without waiting for its lock to expire"

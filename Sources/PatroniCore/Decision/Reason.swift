@@ -68,6 +68,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case tooFewSeals(Int, needed: Int)
     case leavesTakeover(to: MemberName)
     case enoughSeals([MemberName], needed: Int)
+    case mostAdvancedSuccessor
     case leadsInSync
     case promotedBySeals
     case unheard(by: [MemberName])
@@ -178,7 +179,8 @@ extension Reason {
             .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .promotionLost, .jobLost:
             true
         case .storeSilent, .storeSilentLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
-        case .leaderMissed, .leaderHeard, .sealed, .tooFewSeals, .enoughSeals, .leavesTakeover, .unheard, .replaced:
+        case .leaderMissed, .leaderHeard, .sealed, .tooFewSeals, .enoughSeals, .leavesTakeover, .unheard, .replaced,
+            .mostAdvancedSuccessor:
             true
         case .stoppedToFailOver, .stoppedStartTimeout, .promotionStandsStill, .stoppedStartLostKey,
             .stoppedUnresponsive,

@@ -1,6 +1,6 @@
-// The leader is silent, and commits wait for standbys: then one of them can take over before the lease ends.
+// The leader is silent: then one of the standbys that it has listed can take over before the lease ends.
 
-/// Why this can't lose a commit (docs/model has the proof):
+/// Why this can't lose a commit where commits wait for standbys (docs/model has the proof):
 ///
 /// 1. A standby that seals receives nothing more from the leader until there is a newer `/sync`.
 /// 2. When q + 1 of the standbys in `/sync` have sealed on one version, the others are too few to confirm a commit. Every
@@ -8,11 +8,13 @@
 /// 3. So the most advanced of them has every acknowledged commit. It replaces `/sync` on condition of that version. A leader
 ///    that still lives has written a newer one, and the condition fails.
 ///
+/// Where commits don't wait, one seal is enough, and the loss is limited as in an election.
+///
 /// ``WriteAllowance`` explains why two members never accept writes at the same time.
 enum SealedFailover {
     static let table = RuleTable(
-        "sealed-failover", "Another member leads, and this synchronous cluster's standbys hear nothing more of it.",
-        when: applies, outcome + sealing + takingOver)
+        "sealed-failover", "Another member leads, and the standbys that may take over from it hear nothing more of it.",
+        when: applies, outcome + sealing + mayLead + withoutSync + withSync)
 
     private static func applies(_ now: Situation) -> Bool {
         guard let cluster = now.cluster, let leader = now.leader, !now.holdsLeaderKey || now.facts.acquisition != nil,
@@ -20,6 +22,10 @@ enum SealedFailover {
         else { return false }
         if now.isSealed || now.did(.takeOver) { return true }
         guard now.observation.sealing.missed == leader else { return false }
+        if now.settings.takeoverKey == .successors {
+            return cluster.successors.isLed(by: leader) && cluster.successors.hasStandby(now.me)
+                && cluster.sealingObstacle(now.settings) == nil
+        }
         return leadsInSync(now) || successor(now) != nil || cluster.sealingObstacle(now.settings) == nil
     }
 
@@ -38,14 +44,14 @@ enum SealedFailover {
 
     /// Rules for the store's answer to the takeover.
     private static let outcome: [Rule] = [
-        Rule("won", "/sync and the leader key are ours: become what they say.") { now in
+        Rule("won", "The list and the leader key are ours: become what they say.") { now in
             now.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedBySeals) : nil
         },
         Rule("undecided", "The answer was lost; the next look shows whose the key is.") { now in
             guard case .unknown(let failure)? = now.facts.acquisition else { return nil }
             return .settled(.raceUndecided(failure), again: .milliseconds(200))
         },
-        Rule("lost", "/sync has changed since: the leader lives, or somebody was faster.") { now in
+        Rule("lost", "The list has changed since: the leader lives, or another standby was faster.") { now in
             now.facts.acquisition == nil ? nil : .settled(.lostRace, again: .milliseconds(100))
         },
         Rule("half-taken", "/sync names us already; this store changes the leader key after it, and that is to come.") {
@@ -62,7 +68,8 @@ enum SealedFailover {
         ) { now in
             successor(now).map { .settled(.leavesTakeover(to: $0), again: .milliseconds(100)) }
         },
-        Rule("leader-shows-itself", "It writes /sync, so it lives, and decides itself whether it gives way.") { now in
+        Rule("leader-shows-itself", "It writes the list, so it lives, and decides itself whether it gives way.") {
+            now in
             guard !now.isSealed, !now.observation.sealing.maySeal, let leader = now.leader else { return nil }
             return .settled(.leaderMissed(leader), again: .milliseconds(200))
         },
@@ -88,12 +95,12 @@ enum SealedFailover {
             return .settled(.leaderHeard(leader, by: other), again: .milliseconds(500))
         },
         Rule("not-synchronous", "Only those whom commits wait for know what was acknowledged.") { now in
-            guard let leader = now.leader, now.cluster?.sync.hasStandby(now.me) == false else { return nil }
+            guard let leader = now.leader, now.takeoverList?.hasStandby(now.me) == false else { return nil }
             return .settled(.leaderMissed(leader), again: .milliseconds(500))
         },
         Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { now in
-            guard !now.isSealed, let leader = now.leader, let version = now.cluster?.sync.version else { return nil }
-            let seal = Seal(leader: leader, version: version)
+            guard !now.isSealed, let leader = now.leader, let stamp = now.takeoverList?.stamp else { return nil }
+            let seal = Seal(leader: leader, version: stamp)
             // The next look shows the final WAL position.
             return now.did(.seal(seal))
                 ? .settled(.sealed(against: leader), again: .zero)
@@ -101,16 +108,15 @@ enum SealedFailover {
         },
     ]
 
-    private static let takingOver: [Rule] = [
+    private static let mayLead: [Rule] = [
         Rule("maintenance", "It has begun since we sealed: from now on nobody takes over by itself.") { now in
             guard now.isPaused, let leader = now.leader else { return nil }
             return .settled(.leaderMissed(leader), again: .seconds(1))
         },
         Rule("too-few-seals", "The standbys that have not sealed could still confirm a commit.") { now in
-            guard let sync = now.cluster?.sync else { return nil }
+            guard let quorum = now.takeoverList?.quorum else { return nil }
             let count = sealed(now).count + 1
-            return count > sync.quorum
-                ? nil : .settled(.tooFewSeals(count, needed: sync.quorum + 1), again: .milliseconds(200))
+            return count > quorum ? nil : .settled(.tooFewSeals(count, needed: quorum + 1), again: .milliseconds(200))
         },
         Rule("not-allowed", "A member tagged nofailover is never promoted, whatever it knows (HA-089).") { now in
             now.mayLead ? nil : .settled(.notAllowedToLead, again: .seconds(1))
@@ -126,6 +132,29 @@ enum SealedFailover {
             guard let (own, recorded) = LeaderRace.older(now) else { return nil }
             return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
+    ]
+
+    /// Commits don't wait for standbys: the most advanced one that can be reached takes over.
+    private static let withoutSync: [Rule] = [
+        Rule(
+            "too-far-behind", "More than maximum_lag_on_failover is missing: losing that much is the operator's choice."
+        ) {
+            now in
+            let lag = now.position.lag(behind: now.cluster?.status.position ?? .zero)
+            guard now.takeoverList?.key == .successors, lag > now.settings.maximumLagOnFailover else { return nil }
+            return .settled(.tooFarBehind(lag), again: .seconds(1))
+        },
+        Rule("compare-with-the-others", "As in an election: no other member is a primary, ahead, or preferred.") {
+            now in
+            guard now.takeoverList?.key == .successors else { return nil }
+            return RaceComparison.withPeers.lazy.compactMap { $0.decide(now) }.first
+        },
+        Rule("succeed", "No standby that answers has more: replace the leader in the key successors.") { now in
+            now.takeoverList?.key == .successors ? .act(.takeOver, because: .mostAdvancedSuccessor) : nil
+        },
+    ]
+
+    private static let withSync: [Rule] = [
         Rule("another-is-ahead", "Of those who have sealed the most advanced one takes over, and of equals one.") {
             now in
             sealed(now).first { isBefore($0, now) }
@@ -167,15 +196,17 @@ enum SealedFailover {
 }
 
 extension Situation {
+    var takeoverList: TakeoverList? { cluster?.takeoverList(settings) }
+
     /// This member has sealed against `leader`. Without the store the seal is taken to be in force.
     func hasPromisedToLeave(_ leader: MemberName) -> Bool {
         guard let seal = observation.sealing.seal, seal.leader == leader else { return false }
-        return cluster.map { seal.binds($0.sync) } ?? true
+        return cluster.map(seal.binds) ?? true
     }
 
-    /// This member has promised to receive nothing from the leader, and that is still in force.
+    /// This member has promised to receive nothing from the leader, on the current version of the list that counts.
     var isSealed: Bool {
-        guard let seal = observation.sealing.seal, let cluster else { return false }
-        return observation.sealing.isSealed && seal.leader == leader && seal.binds(cluster.sync)
+        guard let seal = observation.sealing.seal else { return false }
+        return observation.sealing.isSealed && seal.leader == leader && seal.version == takeoverList?.stamp
     }
 }

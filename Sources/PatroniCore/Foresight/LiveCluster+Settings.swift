@@ -6,19 +6,25 @@ extension LiveCluster {
         var copy = self
         copy.settings = settings
         copy.shortestLease = settings.ttl * (shortestLease / self.settings.ttl)
-        guard let leader, settings.isSynchronous != self.settings.isSynchronous || settings.isSynchronous else {
-            return copy
+        guard let leader else { return copy }
+        if settings.isSynchronous || self.settings.isSynchronous { copy.cluster.sync = .none }
+        copy.cluster.successors = .noSuccessors
+        if settings.takeoverKey == .successors, cluster.leaderMember?.guards?.hasPrefix("fencer") != false {
+            let names = cluster.members.filter { $0.name != leader && $0.mayLead && reports[$0.name] != nil }.map(
+                \.name)
+            copy.cluster.successors = TakeoverList(
+                of: leader, names, after: settings.takeoverSilence, version: KeyVersion(0))
         }
-        copy.cluster.sync = .none
+        // Only members that run this program report guards, and only they take part in sealed failover.
+        for index in cluster.members.indices
+        where cluster.members[index].guards != nil && (settings.isSynchronous || settings.sealsAlways) {
+            copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingNotice()
+        }
         if !settings.isSynchronous { return copy }
         let standbys = copy.synchronousStandbys(of: leader)
         let isQuorum = settings.synchronousMode == .quorum
         let spare = isQuorum ? standbys.count - min(settings.synchronousNodeCount, standbys.count) : 0
         copy.cluster.sync = SyncState(leader: leader, quorum: spare, standbys: standbys, version: KeyVersion(0))
-        // Only members that run this program report guards, and only they take part in sealed failover.
-        for index in copy.cluster.members.indices where copy.cluster.members[index].guards != nil {
-            copy.cluster.members[index].sealing = copy.cluster.members[index].sealing ?? SealingNotice()
-        }
         return copy
     }
 

@@ -39,6 +39,9 @@ package struct LiveCluster: Sendable, Hashable {
         var copy = self
         copy.cluster.members.removeAll { $0.name == name }
         copy.cluster.sync.standbys.removeAll { $0.matches(name) }
+        let list = cluster.successors
+        copy.cluster.successors = TakeoverList(
+            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.silence, version: list.version)
         copy.reports[name] = nil
         return copy
     }

@@ -132,8 +132,11 @@ package struct Readiness: Sendable, Hashable {
             return "lower ttl: commits wait for a silent standby for half of it; or use synchronous_mode: quorum"
         }
         switch live.cluster.sealingObstacle(live.settings) {
+        case nil where live.settings.takeoverSilence > Heartbeat.promise: return "lower sealed_failover_silence"
         case nil: return "that is as quick as it gets"
-        case .asynchronous?: return "with synchronous_mode on or quorum standbys take over within seconds; or lower ttl"
+        case .asynchronous?:
+            return
+                "with synchronous_mode on or quorum, or sealed_failover: always, standbys take over within seconds; or lower ttl"
         case let obstacle?: return "sealed failover would take seconds, but \(obstacle); or lower ttl"
         }
     }

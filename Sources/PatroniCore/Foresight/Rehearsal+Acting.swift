@@ -72,7 +72,8 @@ extension Rehearsal {
             players[index].lease = .none
             return .leaderKey(action, .lostTo(store.leader?.name), .none)
         }
-        if action == .takeOver { takeSync(index) }
+        if action == .takeOver, list.key == .sync { takeSync(index) }
+        if action != .renewLeaderKey { store.successors = .noSuccessors }
         store.leader = Leader(name: me)
         keyEnds = now + settings.ttl
         players[index].lease = .held(until: keyEnds)

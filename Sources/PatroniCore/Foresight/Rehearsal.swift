@@ -90,10 +90,12 @@ struct Rehearsal {
                 players[index].lease = .held(until: now + left)
             } else if isSealing, let leader = live.leader {
                 players[index].silence.hear(
-                    leader, on: store.sync.version, at: pace == .quick ? now - Heartbeat.period : now)
+                    leader, on: list.stamp, at: pace == .quick ? now - Heartbeat.period : now, settings)
             }
         }
     }
+
+    var list: TakeoverList { store.takeoverList(settings) }
 
     subscript(name: MemberName?) -> Player? { players.first { $0.name == name } }
 
@@ -162,7 +164,7 @@ struct Rehearsal {
     private mutating func listen(_ index: Int) {
         guard let leader = players[index].silence.leader, players[index].lease == .none else { return }
         let isHeard = players[index].isThere && self[leader]?.isThere == true
-        if isHeard { return players[index].silence.hear(leader, on: store.sync.version, at: now) }
+        if isHeard { return players[index].silence.hear(leader, on: list.stamp, at: now, settings) }
         if let due = players[index].silence.nextQuestion, now >= due {
             players[index].silence.learn(isServerAlive: false, at: now)
         }
@@ -187,7 +189,7 @@ struct Rehearsal {
             lastLeader: player.lastClusterWithLeader?.leader.map { .init(name: $0.name, at: beginning) })
         observation.sealing.missed = player.silence.missed(at: now)
         observation.sealing.isMissedByAll = player.silence.isMissedByAll(at: now)
-        observation.sealing.maySeal = player.silence.maySeal(on: store.sync.version, at: now)
+        observation.sealing.maySeal = player.silence.maySeal(on: list, at: now)
         observation.sealing.seal = player.seal
         observation.sealing.isSealed = player.seal != nil
         return observation
@@ -234,7 +236,7 @@ struct Rehearsal {
     private mutating func publish(_ index: Int) {
         guard isStoreThere, players[index].isThere else { return }
         let player = players[index]
-        let version = player.seal.flatMap { $0.binds(store.sync) ? $0.version : nil }
+        let version = player.seal.flatMap { $0.binds(store) ? $0.version : nil }
         for place in store.members.indices where store.members[place].name == player.name {
             if store.members[place].sealing != nil {
                 store.members[place].sealing = SealingNotice(missed: player.silence.missed(at: now), sealed: version)

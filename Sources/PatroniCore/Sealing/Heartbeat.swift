@@ -5,16 +5,18 @@
 /// (docs/safety.md).
 package enum Heartbeat {
     package static let period: Duration = .milliseconds(500)
-    /// How long a promise lasts, counted from the heartbeat's arrival.
+    /// How long a promise lasts at least, counted from the heartbeat's arrival; a ``TakeoverList`` may ask for more.
     package static let promise: Duration = .seconds(2)
     /// Writes are held this long before the promises end: clocks differ, and signals take their time.
     package static let margin: Duration = .milliseconds(300)
+    /// Where commits don't wait, the fencer ends a primary this long before the promises end if its agent has not held it.
+    package static let fencingMargin: Duration = .milliseconds(100)
 }
 
 /// What a member answers to a heartbeat.
 package enum HeartbeatAnswer: Sendable, Hashable {
     case promised(Duration)
-    /// The member has sealed against this leader, and waits for a newer `/sync`.
+    /// The member has sealed against this leader, and waits for a newer list.
     case sealed
     /// The member knows of another leader.
     case refused
@@ -24,7 +26,7 @@ package enum HeartbeatAnswer: Sendable, Hashable {
 package struct SealingNotice: Sendable, Hashable, Codable {
     /// The leader, when this member hears neither its agent nor its PostgreSQL any more.
     package var missed: MemberName?
-    /// The version of `/sync` on which this member has sealed. From then on its position doesn't change.
+    /// The stamp of the list on which this member has sealed. From then on its position doesn't change.
     package var sealed: KeyVersion?
 
     package init(missed: MemberName? = nil, sealed: KeyVersion? = nil) {

@@ -6,26 +6,33 @@ package struct LeaderSilence: Sendable, Hashable {
     private enum Server: Sendable, Hashable {
         case unasked
         case silent(at: Moment)
-        /// Stays so until the next heartbeat.
-        case alive
+        /// Stays so until the next heartbeat, unless the leader's fencer is about to end the server.
+        case alive(askAgain: Moment?)
     }
 
     package private(set) var leader: MemberName?
     private var heardAt = Moment(nanoseconds: 0)
-    /// The version of `/sync` that the leader's last heartbeat carried.
+    /// The stamp of the list that the leader's last heartbeat carried.
     private var carried: KeyVersion?
     private var server = Server.unasked
+    private var patience = Heartbeat.promise
+    /// The leader's fencer ends PostgreSQL with the promises, so an agent that died alone leaves a silent server by then.
+    private var isFenced = false
 
     package init() {}
 
-    package mutating func hear(_ leader: MemberName, on version: KeyVersion?, at now: Moment) {
-        (self.leader, heardAt, carried, server) = (leader, now, version, .unasked)
+    package mutating func hear(
+        _ leader: MemberName, on stamp: KeyVersion?, at now: Moment, _ settings: ClusterSettings
+    ) {
+        (self.leader, heardAt, carried, server) = (leader, now, stamp, .unasked)
+        (patience, isFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
     }
 
     /// Takes in whether the leader's PostgreSQL gave a sign of life.
     package mutating func learn(isServerAlive: Bool, at now: Moment) {
-        guard now - heardAt >= Heartbeat.promise / 2, server != .alive else { return }
-        server = isServerAlive ? .alive : .silent(at: now)
+        guard now - heardAt >= Heartbeat.promise / 2, server != .alive(askAgain: nil) else { return }
+        let awaitsFencer = isFenced && now - heardAt < patience + Heartbeat.promise
+        server = isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .silent(at: now)
     }
 
     /// When the leader's PostgreSQL is to be asked; nil: no need.
@@ -35,32 +42,32 @@ package struct LeaderSilence: Sendable, Hashable {
         case .unasked: heardAt + Heartbeat.promise / 2
         // PostgreSQL may come back without its agent.
         case .silent(let at): at + Heartbeat.promise / 2
-        case .alive: nil
+        case .alive(let again): again
         }
     }
 
     /// The leader, while this member hears its agent or at least its PostgreSQL.
     package func heard(at now: Moment) -> MemberName? {
-        server == .alive || now - heardAt < Heartbeat.promise ? leader : nil
+        if case .alive = server { leader } else { now - heardAt < patience ? leader : nil }
     }
 
     /// The leader, when this member hears nothing of it any more.
     package func missed(at now: Moment) -> MemberName? {
-        guard case .silent = server, now - heardAt >= Heartbeat.promise else { return nil }
+        guard case .silent = server, now - heardAt >= patience else { return nil }
         return leader
     }
 
     /// The other standbys have heard the same last heartbeat and count the same time, so they miss the leader too.
     package func isMissedByAll(at now: Moment) -> Bool {
-        missed(at: now) != nil && now - heardAt >= Heartbeat.promise + .milliseconds(200)
+        missed(at: now) != nil && now - heardAt >= patience + .milliseconds(200)
     }
 
-    /// A leader depends on promises only once its heartbeats carry the current version of `/sync`. If `/sync` has changed since
+    /// A leader depends on promises only once its heartbeats carry the list's current version. If the list has changed since
     /// the last heartbeat, the leader lived until then, and may no longer allow a failover by seals.
-    package func maySeal(on version: KeyVersion?, at now: Moment) -> Bool {
-        missed(at: now) != nil && version != nil && version == carried
+    package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
+        missed(at: now) != nil && now - heardAt >= list.silence && carried != nil && list.stamp == carried
     }
 
     /// When ``missed(at:)`` may change by itself.
-    package var nextChange: Moment? { leader.map { _ in heardAt + Heartbeat.promise } }
+    package var nextChange: Moment? { leader.map { _ in heardAt + patience } }
 }

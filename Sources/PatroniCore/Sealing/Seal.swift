@@ -1,11 +1,11 @@
 // The seal: a standby's promise to receive nothing more from a leader that it believes to be dead.
 
 /// Once so many standbys have sealed that the others can't confirm a commit, no commit is acknowledged any more that the
-/// most advanced of them lacks. So the promise is kept on disk, and only a newer `/sync` ends it: a leader that still lives
-/// writes one.
+/// most advanced of them lacks. So the promise is kept on disk, and only a newer ``TakeoverList`` ends it: a leader that still
+/// lives writes one.
 package struct Seal: Sendable, Hashable, Codable {
     package var leader: MemberName
-    /// The version of `/sync` on which the standby sealed.
+    /// The stamp of the list on which the standby sealed.
     package var version: KeyVersion
 
     package init(leader: MemberName, version: KeyVersion) {
@@ -13,8 +13,10 @@ package struct Seal: Sendable, Hashable, Codable {
         self.version = version
     }
 
-    /// Is the seal still in force with this `/sync`? No member can take over on a version that has been replaced.
-    package func binds(_ sync: SyncState) -> Bool { sync.version == version }
+    /// Is the seal still in force? No member can take over on a version that has been replaced.
+    package func binds(_ cluster: Cluster) -> Bool {
+        cluster.sync.version == version || cluster.successors.stamp == version
+    }
 
     // MARK: on disk
 
@@ -40,7 +42,7 @@ package struct SealingView: Sendable, Hashable, Codable {
     package var missed: MemberName?
     /// The leader has been silent for so long that all standbys that miss it have reported so.
     package var isMissedByAll = false
-    /// `/sync` has not changed since the leader's last heartbeat, so this member may seal.
+    /// The list has not changed since the leader's last heartbeat, so this member may seal.
     package var maySeal = false
     package var seal: Seal?
     /// This member receives no WAL any more, and its seal is on disk.
@@ -49,6 +51,8 @@ package struct SealingView: Sendable, Hashable, Codable {
     package var isHeard = true
     /// As a primary: the standbys sealed against it, and another member has led since.
     package var isReplaced = false
+    /// As a primary: the member that has taken its place in the key `successors`, which its heartbeats had carried.
+    package var successor: MemberName?
 
     package init() {}
 }

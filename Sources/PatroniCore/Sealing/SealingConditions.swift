@@ -8,8 +8,15 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
     case standbyCluster
     /// `/sync` names no standby that could take over.
     case nobodySynchronous
+    /// `successors` names no standby that could take over.
+    case noSuccessor
+    /// Where commits don't wait, only the fencer keeps a primary whose agent has died from writing beside the next one.
+    case leaderWithoutFencer
     /// These members run another program, an older version, or a PostgreSQL before 13.
     case members([MemberName])
+
+    /// The leader sends heartbeats all the same: a standby has to answer them before it gets into the list.
+    package var isEmptyList: Bool { [.nobodySynchronous, .noSuccessor, .leaderWithoutFencer].contains(self) }
 
     package var description: String {
         switch self {
@@ -18,6 +25,8 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
         case .asynchronous: "synchronous_mode is off"
         case .standbyCluster: "this is a standby cluster"
         case .nobodySynchronous: "no standby is synchronous at the moment"
+        case .noSuccessor: "no standby that may lead answers the leader's heartbeats at the moment"
+        case .leaderWithoutFencer: "the leader has no fencer"
         case .members(let names):
             "\(names.map(\.text).joined(separator: ", ")) can't take part (another program, an older version, or PostgreSQL before 13)"
         }
@@ -25,20 +34,22 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
 }
 
 extension Cluster {
-    /// The member that has taken over from `name` in `/sync`. `name` may not know it yet: where a store can't change two keys at
+    /// The member that has taken over from `name` in the list. `name` may not know it yet: where a store can't change two keys at
     /// once, the leader key follows. Only a dead leader's successor reports that it misses the leader before it.
-    package func successor(of name: MemberName) -> MemberName? {
-        guard let leader = sync.leader, !leader.matches(name) else { return nil }
+    package func successor(of name: MemberName, in list: TakeoverList) -> MemberName? {
+        guard let leader = list.leader, !leader.matches(name) else { return nil }
         return members.contains { $0.name.matches(leader) && $0.sealing?.missed == name } ? leader : nil
     }
 
     package func sealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
         if settings.isStandbyCluster { return .standbyCluster }
-        if settings.synchronousMode == .off { return .asynchronous }
+        if settings.synchronousMode == .off, !settings.sealsAlways { return .asynchronous }
         if !settings.allowsSealedFailover { return .switchedOff }
         if settings.isPaused { return .paused }
         let others = members.filter { $0.sealing == nil }.map(\.name)
         if !others.isEmpty { return .members(others) }
-        return sync.standbys.isEmpty ? .nobodySynchronous : nil
+        if settings.isSynchronous { return sync.standbys.isEmpty ? .nobodySynchronous : nil }
+        if !successors.standbys.isEmpty { return nil }
+        return leaderMember?.guards?.hasPrefix("fencer") == false ? .leaderWithoutFencer : .noSuccessor
     }
 }

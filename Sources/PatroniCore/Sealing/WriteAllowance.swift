@@ -1,19 +1,19 @@
 // Until when a primary may accept writes, by its standbys' promises.
 
-/// With sealed failover another member can lead long before the lease ends. For that q + 1 of the standbys in `/sync` must
-/// seal, and they seal only on a version that a heartbeat has carried. So the writes are safe
+/// With sealed failover another member can lead long before the lease ends. For that q + 1 of the standbys in a ``TakeoverList``
+/// must seal, and they seal only on a version that a heartbeat has carried. So the writes are safe
 ///
-/// - as long as no heartbeat has carried the current version of `/sync`: until then only the lease's end allows a takeover;
+/// - as long as no heartbeat has carried the list's current version: until then only the lease's end allows a takeover;
 /// - afterwards for as long as all but q of the standbys have promised not to seal.
 ///
-/// After that the only way back is a new `/sync` in this member's own name: the store lets either this member or a successor
+/// After that the only way back is a new list in this member's own name: the store lets either this member or a successor
 /// write it, never both.
 ///
 /// Each span counts from before its request was sent; the other members count from its arrival, which is later.
 package struct WriteAllowance: Sendable, Hashable {
     /// Since when standbys may have heard this member's heartbeats, and so may seal when they miss them.
     private enum Exposure: Sendable, Hashable {
-        /// The agent has just started, and has not read `/sync` yet.
+        /// The agent has just started, and has not read the list yet.
         case unknown
         case none
         /// An earlier agent of this member may have sent heartbeats; when the last one went out is unknown.
@@ -22,18 +22,18 @@ package struct WriteAllowance: Sendable, Hashable {
     }
 
     private var exposure = Exposure.unknown
-    /// `/sync` as it was last seen or written.
-    package private(set) var sync = SyncState.none
+    /// As it was last seen or written.
+    package private(set) var list: TakeoverList
     /// When the answer to this member's last write came. A view requested earlier may be older than the write.
     private var wroteAt = Moment(nanoseconds: 0)
-    /// Since when `/sync` has been gone, though this member didn't remove it. Only a new leader can have removed it.
+    /// Since when the list has been gone, though this member didn't remove it. Only a new leader can have removed it.
     private var goneAt: Moment?
     /// By the member's folded name.
     private var promises: [String: Moment] = [:]
     /// Until when the first promise must have come. Nil: no heartbeats are sent.
     private var firstAnswer: Moment?
 
-    package init() {}
+    package init(_ key: TakeoverList.Key) { list = key == .sync ? TakeoverList(.none) : .noSuccessors }
 
     /// Another member may take over before the lease ends.
     package var isExposed: Bool {
@@ -43,52 +43,54 @@ package struct WriteAllowance: Sendable, Hashable {
         }
     }
 
-    /// Heartbeats went out on a `/sync` that another member has replaced by its own.
+    /// Heartbeats went out on a list that another member has replaced by its own.
     package func isReplaced(_ me: MemberName) -> Bool {
-        isExposed && sync.leader.map { !$0.matches(me) } ?? false
+        isExposed && list.leader != nil && !list.isLed(by: me)
     }
 
-    // MARK: what is known of /sync
+    // MARK: what is known of the list
 
     /// `asked`: when the read began. `mayInherit`: an earlier agent of this member may have sent heartbeats.
     package mutating func look(
-        at sync: SyncState, asked: Moment, answered: Moment, by me: MemberName, isPrimary: Bool, mayInherit: Bool
+        at list: TakeoverList, asked: Moment, answered: Moment, by me: MemberName, isPrimary: Bool, mayInherit: Bool
     ) {
         guard asked >= wroteAt else { return }
-        let isOurs = sync.leader?.matches(me) == true
+        let isOurs = list.isLed(by: me)
         if exposure == .unknown { exposure = isOurs && mayInherit ? .inherited : .none }
         // The version that the heartbeats carried has been replaced for good, and nothing writes here.
         if !isOurs, !isPrimary { exposure = .none }
-        goneAt = sync.leader == nil && isExposed ? goneAt ?? answered : nil
-        self.sync = sync
+        goneAt = list.leader == nil && isExposed ? goneAt ?? answered : nil
+        self.list = list
     }
 
-    /// This member has written `/sync`, for whatever reason.
-    package mutating func wrote(_ state: SyncState, _ outcome: WriteOutcome, answered now: Moment) {
+    /// This member has written the list, for whatever reason.
+    package mutating func wrote(_ new: TakeoverList, _ outcome: WriteOutcome, answered now: Moment) {
         // Without an answer the version that the heartbeats carried may still be there. Kubernetes keeps it when nothing changes.
-        guard case .written(let version) = outcome, version == nil || version != sync.version else { return }
-        sync = state
-        sync.version = version
+        guard case .written(let version) = outcome, version == nil || version != list.version else { return }
+        list = new.with(version)
         (exposure, goneAt, wroteAt) = (.none, nil, now)
     }
 
-    /// A successor takes the leader key before it can remove `/sync`. So a key still held after that shows that none took over.
+    /// A successor takes the leader key before it can remove the list. So a key still held after that shows that none took over.
     package mutating func leaderKeyWasOurs(at asked: Moment) {
         if let goneAt, asked > goneAt { (exposure, self.goneAt) = (.none, nil) }
     }
 
     // MARK: heartbeats
 
-    /// Called before a round of heartbeats: the version that they carry. Nil: they only ask for promises.
+    /// From the first heartbeat on a silence of all members counts.
+    mutating func awaitAnswers(from now: Moment) { firstAnswer = firstAnswer ?? now + Heartbeat.promise }
+
+    /// Called before a round of heartbeats: the stamp that they carry. Nil: they only ask for promises.
     package mutating func carried(at now: Moment, by me: MemberName) -> KeyVersion? {
-        if firstAnswer == nil { firstAnswer = now + Heartbeat.promise }
-        guard sync.leader?.matches(me) == true, let version = sync.version else { return nil }
+        awaitAnswers(from: now)
+        guard list.isLed(by: me), let stamp = list.stamp else { return nil }
         if !isExposed {
-            // Without promises the allowance would end at once and force another write of /sync.
+            // Without promises the allowance would end at once and force another write of the list.
             guard let end = promisedEnd, end > now else { return nil }
             exposure = .since(now)
         }
-        return version
+        return stamp
     }
 
     package mutating func promised(by name: MemberName, for span: Duration, sent: Moment) {
@@ -105,11 +107,18 @@ package struct WriteAllowance: Sendable, Hashable {
 
     // MARK: until when
 
-    private var needed: Int { sync.standbys.count - sync.quorum }
+    private var needed: Int { list.standbys.count - list.quorum }
+
+    /// Until when a standby won't seal on this list. Clocks may drift apart by two parts in a hundred, which the margin covers
+    /// only for the two seconds of `/sync`.
+    private func promise(of name: MemberName) -> Moment? {
+        guard let end = promises[name.folded] else { return nil }
+        return list.key == .sync ? end : end - Heartbeat.promise + list.silence - list.silence / 50
+    }
 
     /// When too few standbys' promises will be left. Nil: there never were enough.
     private var promisedEnd: Moment? {
-        let kept = sync.standbys.compactMap { promises[$0.folded] }.sorted(by: >)
+        let kept = list.standbys.compactMap(promise).sorted(by: >)
         return needed > 0 && kept.count >= needed ? kept[needed - 1] : nil
     }
 
@@ -117,7 +126,7 @@ package struct WriteAllowance: Sendable, Hashable {
     package func end(of me: MemberName) -> Moment? {
         guard isExposed else { return nil }
         // This member has been replaced, or may have been: promises no longer count.
-        guard sync.leader?.matches(me) == true, case .since(let began) = exposure else { return Moment(nanoseconds: 0) }
+        guard list.isLed(by: me), case .since(let began) = exposure else { return Moment(nanoseconds: 0) }
         if needed <= 0 { return nil }
         // No standby can have sealed so soon after the first heartbeat.
         return max(began + Heartbeat.promise, promisedEnd ?? began)
@@ -125,7 +134,7 @@ package struct WriteAllowance: Sendable, Hashable {
 
     package enum Step: Sendable, Hashable {
         case goOn
-        /// Too few standbys have promised: write `/sync` anew.
+        /// Too few standbys have promised: write the list anew.
         case prove
         /// Another member may lead from here on: accept no writes.
         case hold
@@ -134,15 +143,23 @@ package struct WriteAllowance: Sendable, Hashable {
     package func step(at now: Moment, _ me: MemberName) -> Step {
         guard let end = end(of: me) else { return .goOn }
         if now >= end - Heartbeat.margin { return .hold }
-        return now >= end - Self.reserve ? .prove : .goOn
+        return now >= end - reserve ? .prove : .goOn
     }
 
     /// When the answer of ``step(at:_:)`` changes by itself.
     package func nextStep(after now: Moment, _ me: MemberName) -> Moment? {
         guard let end = end(of: me) else { return nil }
-        return [end - Self.reserve, end - Heartbeat.margin].first { $0 > now }
+        return [end - reserve, end - Heartbeat.margin].first { $0 > now }
     }
 
     /// Time enough for the store to answer.
-    private static let reserve: Duration = .seconds(1)
+    private var reserve: Duration { list.silence / 2 }
+
+    /// The candidates whose promises are good enough for the list. One that isn't on it needs a fresher promise than one that is,
+    /// so that a slow member doesn't come and go with every heartbeat.
+    package func promising(among candidates: [MemberName], at now: Moment) -> [MemberName] {
+        candidates.filter { name in
+            promise(of: name).map { now < $0 - (list.hasStandby(name) ? reserve : reserve * 1.5) } ?? false
+        }
+    }
 }

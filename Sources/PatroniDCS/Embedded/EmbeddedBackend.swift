@@ -130,7 +130,8 @@ actor EmbeddedBackend: KeyBackend {
     }
 
     nonisolated func takeOver(
-        _ name: String, writing key: String, _ value: String, ifVersion version: KeyVersion, by deadline: Moment
+        _ name: String, from _: String?, writing key: String, _ value: String, ifVersion version: KeyVersion,
+        by deadline: Moment
     ) async -> LeaderKeyAnswer {
         do throws(StoreFailure) {
             return try await onTime(deadline) { me throws(StoreFailure) in

@@ -29,11 +29,22 @@ extension KubernetesStore {
     func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderKeyAnswer {
+        await leading(.takeover, after: writeSync(sync, ifVersion: version, by: deadline), by: deadline)
+    }
+
+    func succeed(
+        _ leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        let written = await writeSuccessors(successors, ifVersion: version, by: deadline)
+        return await leading(.succession(of: leader.text), after: written, by: deadline)
+    }
+
+    private func leading(_ claim: LeaderClaim, after list: WriteOutcome, by deadline: Moment) async -> LeaderKeyAnswer {
         forgetRoute()
-        switch await writeSync(sync, ifVersion: version, by: deadline) {
+        switch list {
         case .conflict: return .lostTo(nil)
         case .unknown(let failure): return .unknown(failure)
-        case .written: return await leading(.takeover, by: deadline)
+        case .written: return await leading(claim, by: deadline)
         }
     }
 
@@ -48,7 +59,7 @@ extension KubernetesStore {
         }
         // The older lock has decided, and this one may not exist yet: so it is taken as in a race.
         let outcome = await taking(
-            names.mainLock, names.olderLock == nil || claim == .takeover ? claim : .race, with: report, by: deadline)
+            names.mainLock, names.olderLock != nil && claim == .renewal ? .race : claim, with: report, by: deadline)
         if outcome.isHeld { routeIfNeeded() } else { forgetRoute() }
         return outcome
     }
@@ -61,7 +72,7 @@ extension KubernetesStore {
         var other: String?
         let outcome = await exchange(lock, by: deadline) { current, isOurs in
             if isOurs { return .end(.written(nil)) }
-            other = claim == .takeover || holder == member.text ? nil : holder
+            other = claim.replaces(holder) || holder == member.text ? nil : holder
             if other != nil { return .end(.conflict) }
             if claim == .renewal, current.flatMap({ LeaderRecord($0.annotations).leader }) != member.text {
                 return .end(.conflict)

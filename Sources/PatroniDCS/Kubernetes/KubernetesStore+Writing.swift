@@ -56,8 +56,21 @@ extension KubernetesStore {
     }
 
     func writeSync(_ state: SyncState, ifVersion version: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
-        var annotations = KubernetesWriting.sync(state)
-        // A write that changes nothing gets no new version, but a leader repeats `/sync` to get one.
+        await writeList(KubernetesWriting.sync(state), ifVersion: version, by: deadline)
+    }
+
+    func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
+        -> WriteOutcome
+    {
+        let annotation = KubernetesEntry("successors", list.leader == nil ? nil : list.json.text())
+        return await writeList([annotation], ifVersion: version, by: deadline)
+    }
+
+    private func writeList(_ list: [KubernetesEntry], ifVersion version: KeyVersion?, by deadline: Moment) async
+        -> WriteOutcome
+    {
+        var annotations = list
+        // A write that changes nothing gets no new version, but a leader repeats its list to get one.
         if let sync = cached(names.plain(names.sync)), annotations.areIn(sync.annotations) {
             annotations.append(KubernetesEntry("confirmed", time.wallTime.iso8601()))
         }

@@ -42,6 +42,9 @@ struct KubernetesView: Sendable {
         if let sync {
             let state = Self.texts(sync, ["leader", "quorum", "sync_standby"])
             keys[ClusterKey.sync] = StoredKey(value: state.text(), version: sync.version)
+            // One object holds both lists, so that no role needs a right for another name.
+            keys[ClusterKey.successors] = StoredKey(
+                value: sync.annotations["successors"] ?? "{}", version: sync.version)
         }
         // A pod whose agent has not published anything yet is no member.
         for pod in pods where pod.annotations["status"] != nil {

@@ -122,16 +122,31 @@ extension LeasedKeys {
     }
 
     package func takeOver(
-        _ name: String, writing key: String, _ value: String, ifVersion version: KeyVersion, by deadline: Moment
+        _ name: String, from holder: String?, writing key: String, _ value: String, ifVersion version: KeyVersion,
+        by deadline: Moment
     ) async -> LeaderKeyAnswer {
+        guard let holder, !abilities.contains(.transactions) else {
+            return await takeLeaderKey(name, ifKey: key, is: .version(version), writing: value, by: deadline)
+        }
+        return switch await put(key, value, underSession: false, if: .version(version), by: deadline) {
+        case .written:
+            await takeLeaderKey(name, ifKey: ClusterKey.leader, is: .value(holder), writing: name, by: deadline)
+        case .conflict: .lostTo(nil)
+        case .unknown(let failure): .unknown(failure)
+        }
+    }
+
+    /// Writes the leader key over any holder's, and `value` into `key`, if that meets the condition.
+    private func takeLeaderKey(
+        _ name: String, ifKey key: String, is condition: WriteCondition, writing value: String, by deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        let others: [KeyWrite.Operation] = key == ClusterKey.leader ? [] : [.put(key, value, session: nil)]
         do throws(StoreFailure) {
             for _ in 0..<3 {
                 let term = await server.term
                 let session = try await keepSession(isForced: true, by: deadline)
                 let validity = self.session.validity
-                let write = KeyWrite(
-                    key, if: .version(version),
-                    [.put(ClusterKey.leader, name, session: session), .put(key, value, session: nil)])
+                let write = KeyWrite(key, if: condition, [.put(ClusterKey.leader, name, session: session)] + others)
                 switch try await send(write, by: deadline) {
                 case .done(let revision, _):
                     wonLeader = KeyVersion(revision)

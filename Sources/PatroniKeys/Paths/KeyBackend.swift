@@ -43,7 +43,8 @@ package protocol KeyBackend: Sendable {
     ) async -> WriteOutcome
     /// Writes a key on condition of its version, and with it takes the leader key from any holder.
     func takeOver(
-        _ name: String, writing key: String, _ value: String, ifVersion: KeyVersion, by deadline: Moment
+        _ name: String, from holder: String?, writing key: String, _ value: String, ifVersion: KeyVersion,
+        by deadline: Moment
     ) async -> LeaderKeyAnswer
     /// Creates the empty initialize key; of many claims exactly one is answered with `written`.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome

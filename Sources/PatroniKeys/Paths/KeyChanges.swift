@@ -13,7 +13,7 @@ extension StoreChange {
             if before == nil { return nil }
             self = .configuration
         case ClusterKey.failover: self = .failover
-        case ClusterKey.sync: self = .sync
+        case ClusterKey.sync, ClusterKey.successors: self = .sync
         case ClusterKey.status, ClusterKey.leaderOptime: self = .status
         case ClusterKey.initialize: self = .initialize
         case ClusterKey.upgrade: self = .upgrade

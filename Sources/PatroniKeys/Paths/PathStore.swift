@@ -65,10 +65,22 @@ package actor PathStore: ConfigurationStore {
     package func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderKeyAnswer {
+        await takeOver(from: nil, ClusterKey.sync, sync.json, version, deadline)
+    }
+
+    package func succeed(
+        _ leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        await takeOver(from: leader, ClusterKey.successors, successors.json, version, deadline)
+    }
+
+    private func takeOver(
+        from holder: MemberName?, _ key: String, _ value: JSONObject, _ version: KeyVersion, _ deadline: Moment
+    ) async -> LeaderKeyAnswer {
         let answer = await backend.takeOver(
-            member.text, writing: ClusterKey.sync, sync.json.text(), ifVersion: version, by: deadline)
+            member.text, from: holder?.text, writing: key, value.text(), ifVersion: version, by: deadline)
         // The next read shows which versions they have now.
-        (known[ClusterKey.sync], known[ClusterKey.leader]) = (nil, nil)
+        (known[key], known[ClusterKey.leader]) = (nil, nil)
         return answer
     }
 
@@ -98,6 +110,12 @@ package actor PathStore: ConfigurationStore {
         -> WriteOutcome
     {
         await put(ClusterKey.sync, state.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
+    }
+
+    package func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
+        -> WriteOutcome
+    {
+        await put(ClusterKey.successors, list.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
     }
 
     // MARK: the initialize key

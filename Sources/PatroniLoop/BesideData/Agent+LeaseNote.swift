@@ -10,7 +10,7 @@ extension Agent {
     /// Nil when the next agent could not go on. Where standbys take over from a silent leader the lease alone proves nothing.
     private var leaseNote: LeaseNote? {
         guard case .held(let until) = lease.claim, lease.claim != notes.doubted, case .holds = look.directory,
-            !isDirectoryChanging, !(settings.isSynchronous && settings.allowsSealedFailover),
+            !isDirectoryChanging, settings.takeoverKey == nil,
             !contact.allowance.isExposed
         else { return nil }
         return LeaseNote(member: me, until: until, circle: contact.failsafe.map.circle(of: me))

@@ -15,9 +15,25 @@ extension Agent {
             // standbys' promises limit.
             stayInTouch()
         }
-        jobs.limitPrimary(until: lease.limitForTasks.end)
-        if let news = lease.news(since: old, at: now) { parts.leaseGuard.allowWrites(until: news.end) }
+        limitWrites(since: old)
         parts.leaseGuard.leads(until: lease.alarm.end)
+    }
+
+    /// Where commits don't wait, a primary without an agent would acknowledge writes beside its successor. So the promises of the
+    /// successors limit task and fencer as the lease does, until the agent has held PostgreSQL.
+    func limitWrites(since old: LeaderLease) {
+        // A promotion writes the list anew before anything else.
+        let promised = job?.job == .promote ? nil : contact.allowance.successors.end(of: me)
+        jobs.limitPrimary(until: lease.limitForTasks.end.map { min($0, promised ?? $0) })
+        guard let news = lease.news(since: old, at: now) else { return }
+        // A job may start a postmaster that has received no order.
+        let isHeld = contact.hold.isOrdered && !jobs.isUnderway(.orderToServer) && job == nil
+        guard let end = news.end, let promised, lease.alarm != .unlimited, !isHeld else {
+            return parts.leaseGuard.allowWrites(until: news.end)
+        }
+        // Without promises the fencer keeps its deadline, which may be an earlier agent's: the hold follows at once.
+        let strike = promised - Heartbeat.fencingMargin
+        if strike > now { parts.leaseGuard.allowWrites(until: min(end, strike + Fencing.margin)) }
     }
 
     /// Tells the lease what PostgreSQL does now. The turn may not know it yet: a silent store can hold it up for long.

@@ -6,29 +6,24 @@ import PatroniPlatform
 import PatroniPorts
 
 extension Agent {
-    private var knownCluster: Cluster? { cluster ?? storeSight.lastClusterWithLeader }
+    var knownCluster: Cluster? { cluster ?? storeSight.lastClusterWithLeader }
 
-    /// Whether this leader's heartbeats allow sealing: a standby may only seal on a version of `/sync` that a heartbeat carried.
-    private var mayBeSealed: Bool {
-        guard settings.isSynchronous, settings.allowsSealedFailover, !settings.isPaused, !settings.isStandbyCluster,
-            !hasEnded
-        else { return false }
-        return switch knownCluster?.sealingObstacle(settings) {
-        // A member has to have heard the leader before it becomes synchronous.
-        case nil, .nobodySynchronous: true
-        case .switchedOff, .paused, .asynchronous, .standbyCluster, .members: false
-        }
+    /// Whether this leader's heartbeats allow sealing: a standby may only seal on a version of the list that a heartbeat carried.
+    var mayBeSealed: Bool {
+        guard takesPart, settings.takeoverKey == .sync || parts.leaseGuard.hasFencer else { return false }
+        return knownCluster?.sealingObstacle(settings)?.isEmptyList ?? true
     }
 
-    /// In maintenance mode a primary accepts writes without a lease, too.
-    private var isWriting: Bool { lease.isValid(at: now) || settings.isPaused && memory.role == .primary }
+    private var takesPart: Bool { settings.takeoverKey != nil && !settings.isPaused && !hasEnded }
 
-    /// Whatever changes meanwhile, a leader goes on until the store has taken a `/sync` on which no standby can seal: a standby
+    /// In maintenance mode a primary accepts writes without a lease, too.
+    var isWriting: Bool { lease.isValid(at: now) || settings.isPaused && memory.role == .primary }
+
+    /// Whatever changes meanwhile, a leader goes on until the store has taken a list on which no standby can seal: a standby
     /// may have an older view, or have taken over already.
     private var isInTouch: Bool {
         if isWriting { return mayBeSealed || contact.allowance.isExposed || contact.hold.standsStill }
-        return settings.isSynchronous && settings.allowsSealedFailover && !settings.isPaused
-            && !settings.isStandbyCluster && !hasEnded && contact.silence.leader != nil
+        return takesPart && contact.silence.leader != nil
     }
 
     /// Starts the heartbeats when there is something to send or to hear; they end when there is nothing more.
@@ -64,28 +59,34 @@ extension Agent {
 
     private func sendHeartbeats() async {
         contact.sendsHeartbeats(next: now + Heartbeat.period)
-        let version = mayBeSealed ? contact.allowance.carried(at: now, by: me) : nil
+        let key = mayBeSealed ? settings.takeoverKey : nil
+        let stamp = key.flatMap { contact.allowance.carried($0, at: now, by: me) }
         // The fencer has to know the limit before a standby can count on this heartbeat.
         await holdIfNeeded()
-        for member in knownCluster?.members ?? [] where member.name != me { sendHeartbeat(to: member, on: version) }
+        for member in knownCluster?.members ?? [] where member.name != me { sendHeartbeat(to: member, on: stamp) }
     }
 
-    /// `/sync` has a new version: until the standbys hear of it, they can't take over from a leader that dies.
-    func wroteSync(_ state: SyncState, _ outcome: WriteOutcome) async {
-        contact.allowance.wrote(state, outcome, answered: now)
+    /// A list has a new version: until the standbys hear of it, they can't take over from a leader that dies.
+    func wrote(_ list: TakeoverList, _ outcome: WriteOutcome) async {
+        contact.allowance.wrote(list, outcome, answered: now)
+        if list.key == .successors { limitWrites(since: lease) }
         if contact.hold.since != nil { await holdIfNeeded() }
         if outcome.isWritten, contact.isKept, isWriting, mayBeSealed { await sendHeartbeats() }
     }
 
     /// Each heartbeat is sent on its own: a slow member must not keep the others' promises from counting.
-    private func sendHeartbeat(to member: Member, on version: KeyVersion?) {
+    private func sendHeartbeat(to member: Member, on stamp: KeyVersion?) {
         let sent = now
         Task {
             let answer = await parts.members.heartbeat(
-                of: me, on: version, to: member, by: sent + Heartbeat.promise)
+                of: me, on: stamp, to: member, by: sent + Heartbeat.promise)
             switch answer {
-            case .promised(let span): contact.allowance.promised(by: member.name, for: span, sent: sent)
-            case .sealed: proveToStore()
+            case .promised(let span):
+                contact.allowance.promised(by: member.name, for: span, sent: sent)
+                keepSuccessors()
+            case .sealed:
+                proveToStore()
+                keepSuccessors(anew: true)
             case .refused, nil: return
             }
             if contact.hold.since != nil { await holdIfNeeded() }
@@ -96,11 +97,15 @@ extension Agent {
     private func holdIfNeeded() async {
         guard isWriting else { return }
         let allowance = contact.allowance
-        let step = allowance.step(at: now, me)
         // Never a moment in the past: the fencer would conclude that it has slept through the limit.
         parts.leaseGuard.holdsWrites(from: allowance.end(of: me).map { max(now, $0 - Heartbeat.margin) })
-        if step != .goOn || allowance.isExposed && !mayBeSealed { proveToStore() }
-        if step == .hold { await hold() } else { await release() }
+        if allowance.sync.step(at: now, me) != .goOn
+            || allowance.sync.isExposed && !(mayBeSealed && settings.takeoverKey == .sync)
+        {
+            proveToStore()
+        }
+        keepSuccessors(anew: allowance.successors.step(at: now, me) != .goOn)
+        if allowance.mustHold(at: now, me) { await hold() } else { await release() }
     }
 
     private func hold() async {
@@ -134,11 +139,13 @@ extension Agent {
     /// The order to stand still went to the running postmaster. A new one would accept writes, so its start has to wait.
     func startPrimary(timeout: Duration) async throws(JobFailure) {
         while lease.isValid(at: now), !settings.isPaused, !Permission.current.isCalledOff,
-            contact.allowance.step(at: now, me) == .hold
+            contact.allowance.mustHold(at: now, me)
         {
+            if contact.allowance.successors.isReplaced(me) { throw JobFailure("another member has taken over") }
             await parts.time.sleep(until: now + .milliseconds(50))
         }
         contact.hold.serverEnded()
+        limitWrites(since: lease)
         try await parts.server.start(.primary, timeout: timeout)
         guard contact.hold.since != nil else { return }
         contact.hold.repeatOrder()
@@ -162,11 +169,13 @@ extension Agent {
             }
         }
         jobs.end(.orderToServer)
+        if contact.hold.isOrdered { limitWrites(since: lease) }
     }
 
     private func release() async {
         if job?.job.isDemotion == true { return }
         let held = contact.hold.end()
+        if held != nil { limitWrites(since: lease) }
         await tellServer()
         guard let since = held, !contact.hold.standsStill else { return }
         let span = now - since
@@ -177,8 +186,9 @@ extension Agent {
 
     /// Writes the same `/sync` again: its new version releases standbys that have sealed, and a takeover on the old one fails.
     private func proveToStore() {
-        let sync = contact.allowance.sync
-        guard sync.leader?.matches(me) == true, sync.version != nil, jobs.begin(.syncProof) else { return }
+        let list = contact.allowance.sync.list
+        let sync = SyncState(leader: list.leader, quorum: list.quorum, standbys: list.standbys, version: list.version)
+        guard list.isLed(by: me), sync.version != nil, jobs.begin(.syncProof) else { return }
         let sent = now
         Task {
             let state = sync.unversioned
@@ -191,19 +201,19 @@ extension Agent {
             case .conflict: wakeUps.wake(.synchronous)
             case .unknown(let failure): log.debug("/sync could not be written anew: \(failure)")
             }
-            await wroteSync(state, outcome)
+            await wrote(TakeoverList(state), outcome)
         }
     }
 
     // MARK: as a standby
 
     /// Agreeing is a promise, so it is recorded before it is sent.
-    package func takeHeartbeat(of leader: MemberName, on version: KeyVersion?) -> HeartbeatAnswer {
+    package func takeHeartbeat(of leader: MemberName, on stamp: KeyVersion?) -> HeartbeatAnswer {
         guard let known = knownCluster, known.leader?.name == leader, leader != me else { return .refused }
-        // If `/sync` and the leader key name different leaders, `/sync` decides.
-        if let other = known.sync.leader, !other.matches(leader) { return .refused }
-        if let seal = contact.seal, seal.leader == leader, seal.binds(known.sync) { return .sealed }
-        contact.silence.hear(leader, on: version, at: now)
+        // If the list and the leader key name different leaders, the list decides.
+        if let other = known.takeoverList(settings).leader, !other.matches(leader) { return .refused }
+        if let seal = contact.seal, seal.leader == leader, seal.binds(known) { return .sealed }
+        contact.silence.hear(leader, on: stamp, at: now, settings)
         noticeSilence()
         stayInTouch()
         return .promised(Heartbeat.promise)

@@ -17,7 +17,9 @@ extension Agent {
     /// First the promise, then the disk, then the end of the WAL receiver: the seal counts only when all three are done.
     func seal(_ seal: Seal) async {
         // A heartbeat may have come in since the rules looked.
-        guard contact.silence.maySeal(on: seal.version, at: now), contact.silence.leader == seal.leader else { return }
+        guard let list = cluster?.takeoverList(settings), list.stamp == seal.version,
+            contact.silence.maySeal(on: list, at: now), contact.silence.leader == seal.leader
+        else { return }
         if contact.seal == seal, contact.sealedAt != nil { return }
         contact.begin(seal)
         let directory = local.postgres.dataDirectory
@@ -31,29 +33,53 @@ extension Agent {
         contact.sealed(at: now)
     }
 
-    struct Takeover {
-        /// The members of `/sync` that have sealed.
-        var old: SyncState
-        var state: SyncState
-        var version: KeyVersion
+    /// What a takeover writes together with the leader key, and the version that it replaces.
+    enum Takeover {
+        /// `old`: the members of `/sync` that have sealed.
+        case sync(SyncState, old: SyncState, version: KeyVersion)
+        case successors(TakeoverList, leader: MemberName, version: KeyVersion)
+
+        var text: String {
+            switch self {
+            case .sync(let state, _, _): state.json.text()
+            case .successors(let list, _, _): list.json.text()
+            }
+        }
+
+        func send(to store: any ConfigurationStore, by deadline: Moment) async -> LeaderKeyAnswer {
+            switch self {
+            case .sync(let state, _, let version): await store.takeOver(state, ifVersion: version, by: deadline)
+            case .successors(let list, let leader, let version):
+                await store.succeed(leader, writing: list, ifVersion: version, by: deadline)
+            }
+        }
     }
 
-    /// What a takeover writes to `/sync`, and the version that it replaces.
     var takeover: Takeover? {
-        guard let cluster, let version = cluster.sync.version else { return nil }
+        guard let cluster, let version = cluster.takeoverList(settings).version else { return nil }
+        if settings.takeoverKey == .successors {
+            let own = TakeoverList(of: me, [], after: settings.takeoverSilence)
+            return cluster.leader.map { .successors(own, leader: $0.name, version: version) }
+        }
         if cluster.sync.leader?.matches(me) == true {
-            return Takeover(old: cluster.sync, state: cluster.sync.unversioned, version: version)
+            return .sync(cluster.sync.unversioned, old: cluster.sync, version: version)
         }
         let old = cluster.syncOfSealed(and: me).promised(synchronous.steps.isReady)
         let terms = Promotion.Terms(me: me, settings: settings, sync: old, canWaitForAny: true)
-        return Takeover(old: old, state: terms.nextSync, version: version)
+        return .sync(terms.nextSync, old: old, version: version)
     }
 
     func tookOver(_ takeover: Takeover) {
         contact.countTakeover()
-        lease.tookOver(takeover.state, from: takeover.old)
-        storeSight.wrote(takeover.state, version: takeover.state.version)
-        contact.allowance.wrote(takeover.state, .written(nil), answered: now)
+        switch takeover {
+        case .sync(let state, let old, _):
+            lease.tookOver(state, from: old)
+            storeSight.wrote(state, version: state.version)
+            contact.allowance.wrote(TakeoverList(state), .written(nil), answered: now)
+        case .successors(let list, _, _):
+            storeSight.wrote(list)
+            contact.allowance.wrote(list, .written(nil), answered: now)
+        }
         stayInTouch()
     }
 
@@ -66,19 +92,21 @@ extension Agent {
         var view = SealingView()
         view.missed = contact.silence.missed(at: now)
         view.isMissedByAll = contact.silence.isMissedByAll(at: now)
-        view.maySeal = contact.silence.maySeal(on: cluster?.sync.version, at: now)
+        view.maySeal = cluster.map { contact.silence.maySeal(on: $0.takeoverList(settings), at: now) } ?? false
         view.seal = contact.seal
         view.isSealed = isSealed
         view.isHeard = contact.allowance.isHeard(at: now)
         view.isReplaced = contact.allowance.isReplaced(me)
+        view.successor = contact.allowance.successors.isReplaced(me) ? contact.allowance.successors.list.leader : nil
         return view
     }
 
     /// Published also where sealed failover is switched off: there, too, voters leave a silent leader before they are counted.
     /// PostgreSQL before 13 would have to be restarted for it.
     var sealingNotice: SealingNotice? {
-        guard settings.isSynchronous, look.status.running?.version ?? 130_000 >= 130_000 else { return nil }
-        let seal = contact.seal.flatMap { isSealed && $0.binds(cluster?.sync ?? .none) ? $0 : nil }
+        guard settings.isSynchronous || settings.takeoverKey != nil, look.status.running?.version ?? 130_000 >= 130_000
+        else { return nil }
+        let seal = contact.seal.flatMap { isSealed && cluster.map($0.binds) == true ? $0 : nil }
         return SealingNotice(missed: contact.silence.missed(at: now), sealed: seal?.version)
     }
 }

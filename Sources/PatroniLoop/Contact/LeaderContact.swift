@@ -5,7 +5,7 @@ import PatroniPorts
 
 struct LeaderContact: Sendable {
     /// As the leader: until when writes are safe.
-    var allowance = WriteAllowance()
+    var allowance = WriteAllowances()
     /// As a standby: what is heard of the leader.
     var silence = LeaderSilence()
     var failsafe: FailsafeMemory
@@ -74,6 +74,8 @@ struct WriteHold: Sendable {
     private var toldToStand: Bool?
 
     var standsStill: Bool { since != nil || toldToStand == true }
+    /// The order to stand still has gone out, and still holds.
+    var isOrdered: Bool { since != nil && toldToStand == true }
     /// The order that the running postmaster has yet to receive: true to stand still, false to go on.
     var nextOrder: Bool? { toldToStand == (since != nil) ? nil : since != nil }
 

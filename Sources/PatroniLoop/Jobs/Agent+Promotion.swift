@@ -60,6 +60,7 @@ extension Agent {
     /// This machine may have stood still between its view of the store and the key, long enough for another member to win,
     /// promote and die. No other member can lead now that this one holds the key, so the store's answer stays true.
     private func whoHasLedSince() async -> Promotion.Event {
+        var view = knownCluster
         if let race = lease.race, race.isDoubtful {
             let read: Cluster
             do throws(StoreFailure) { read = try await parts.store.readNewest(by: storeDeadline()) } catch {
@@ -67,8 +68,10 @@ extension Agent {
             }
             if let change = race.change(in: read) { return .somebodyHasLed(change) }
             lease.nobodyHasLed()
+            view = read
             if let refusal = Permission.current.refusal(at: now, asPrimary: true) { return .refused(refusal) }
         }
+        if let obstacle = await endFormerSuccessors(seenIn: view) { return obstacle }
         synchronous.promotionBegins()
         return .nobodyHasLed(
             Promotion.Terms(

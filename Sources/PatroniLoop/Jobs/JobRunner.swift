@@ -77,7 +77,7 @@ struct JobRunner: Sendable {
     /// Of each kind one at a time, however many turns there are meanwhile.
     enum ShortWork: Sendable {
         case slots, checkpoint, reminder, upstreamQuestion, electionReport, writeTrial, groups
-        case syncProof, serverQuestion, orderToServer, endOfPromotion, leaseNote, losses, statistics
+        case syncProof, successors, serverQuestion, orderToServer, endOfPromotion, leaseNote, losses, statistics
     }
 
     private var shortWork: Set<ShortWork> = []

@@ -11,6 +11,7 @@ extension Agent {
     func afterwards(_ turn: Turn) async -> Duration? {
         endRace()
         stayInTouch()
+        keepSuccessors()
         publishStatusBoard()
         let awaitsStandby = awaitsFirstStandby
         if !awaitsStandby { checkpointIfPromoted() }

@@ -70,6 +70,7 @@ extension Agent {
             guard settings.managesSynchronousStandbys || !cluster.sync.isEmpty || synchronous.steps.hasTried else {
                 return await giveNamesBack() ? nil : .seconds(1)
             }
+            if settings.isSynchronous, contact.allowance.successors.isExposed { return .milliseconds(100) }
             guard let status = await parts.server.synchronousStatus(by: now + Self.lookLimit) else {
                 return retryPause
             }
@@ -96,9 +97,13 @@ extension Agent {
 
     /// Compare-and-swap of `/sync`; what this agent derives from the key follows.
     func writeSync(_ state: SyncState, ifVersion version: KeyVersion?) async -> WriteOutcome {
+        // `/sync` promises that no acknowledged commit is lost, which a takeover by `successors` would break.
+        if !state.isEmpty, contact.allowance.successors.isExposed {
+            return .unknown(StoreFailure(.unavailable, "standbys that commits don't wait for may still take over"))
+        }
         let outcome = await parts.store.writeSync(state, ifVersion: version, by: storeDeadline())
         synchronous.steps.learned(outcome)
-        await wroteSync(state, outcome)
+        await wrote(TakeoverList(state), outcome)
         if case .written(let written?) = outcome {
             storeSight.wrote(state, version: written)
         }

@@ -82,12 +82,10 @@ extension Agent {
         let report = isWanted ? leaderPosition.map(leaderStatus) : nil
         let takeover = action == .takeOver ? self.takeover : nil
         if let takeover {
-            log.warning("replacing \(cluster?.leader?.name.text ?? "nobody") by \(takeover.state.json.text())")
+            log.warning("replacing \(cluster?.leader?.name.text ?? "nobody") by \(takeover.text)")
         }
         let request = Task { [store = parts.store] in
-            if let takeover {
-                return await store.takeOver(takeover.state, ifVersion: takeover.version, by: deadline)
-            }
+            if let takeover { return await takeover.send(to: store, by: deadline) }
             if action == .acquireLeaderKey { return await store.acquireLeader(by: deadline) }
             return await store.renewLeader(reporting: report, by: deadline)
         }

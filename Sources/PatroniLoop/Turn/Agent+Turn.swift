@@ -156,8 +156,7 @@ extension Agent {
         contact.failsafe.read(read, at: now)
         await adopt(read.configuration)
         contact.allowance.look(
-            at: read.sync, asked: asked, answered: now, by: me, isPrimary: memory.role == .primary,
-            mayInherit: settings.allowsSealedFailover && !settings.isPaused)
+            at: read, asked: asked, answered: now, by: me, isPrimary: memory.role == .primary, settings)
     }
 
     private func answer(_ question: Question) async -> Learned {

@@ -38,6 +38,8 @@ struct StoreSight: Sendable {
 
     mutating func claimed(_ timeline: Timeline) { cluster?.claimedTimeline = timeline }
 
+    mutating func wrote(_ successors: TakeoverList) { cluster?.successors = successors }
+
     mutating func wrote(_ sync: SyncState, version: KeyVersion?) {
         cluster?.sync = sync
         cluster?.sync.version = version

@@ -40,6 +40,7 @@ package struct LeaseGuards: LeaseGuard {
     package func allowWrites(until end: Moment?) { fencer?.allowWrites(until: end) }
     package func leads(until end: Moment?) { watchdog.leads(until: end) }
     package func holdsWrites(from moment: Moment?) { fencer?.holdsWrites(from: moment) }
+    package var hasFencer: Bool { fencer != nil && fencer?.gap == nil }
 
     package var obstacle: String? {
         get async {

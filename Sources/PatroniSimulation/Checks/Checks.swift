@@ -229,10 +229,24 @@ struct Checks {
         if !stands { manualFailover?.until = world.now + .seconds(300) }
     }
 
-    // MARK: pause
+    // MARK: decisions
+
+    func decided(_ world: World, _ life: Incarnation, _ verdict: Verdict, _ turn: Turn) {
+        if case .act(.takeOver, _) = verdict.decision { boundedLoss(world, life, turn.observation) }
+        pause(world, verdict, turn)
+    }
+
+    /// Invariant 10: an asynchronous standby that takes over early lacks no more than an elected one may.
+    private func boundedLoss(_ world: World, _ life: Incarnation, _ seen: Observation) {
+        guard !seen.settings.isSynchronous, seen.settings.sealsAlways, case .cluster(let cluster) = seen.store,
+            let reported = cluster.status.position, let wal = world.fleet[ServerID(life.member)].files?.log,
+            wal.end.lag(behind: reported) > seen.settings.maximumLagOnFailover
+        else { return }
+        world.violate(.boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
+    }
 
     /// Invariant 5: no promotion, demotion or start in maintenance mode without an operator's order.
-    func decided(_ world: World, _ life: Incarnation, _ verdict: Verdict, _ turn: Turn) {
+    private func pause(_ world: World, _ verdict: Verdict, _ turn: Turn) {
         guard turn.observation.settings.isPaused, case .act(.begin(let job), _) = verdict.decision else { return }
         let request: FailoverRequest? =
             if case .cluster(let cluster) = turn.observation.store { cluster.failover } else { nil }

@@ -13,6 +13,7 @@ enum Invariant: Int, CaseIterable {
     case givesWay
     case standbyLeader
     case noMixing
+    case boundedLoss
 }
 
 struct Violation {

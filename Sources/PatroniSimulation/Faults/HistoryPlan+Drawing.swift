@@ -51,6 +51,9 @@ extension HistoryPlan {
         }
         commands.sort { $0.at < $1.at }
         drawSites(asked: theme == .standby, busy: busy)
+        if theme == .successors || mode == .brief && seed >= Self.firstWithSuccessors {
+            drawSuccessors(asked: theme == .successors, busy: busy)
+        }
     }
 
     /// Drawn for every seventh history, from a separate random source. A client of that server notices the fault when

@@ -65,6 +65,8 @@ enum Mode: String, CaseIterable {
     case standby
     /// Standbys may take over without waiting for the lease, and faults strike at that moment.
     case sealing
+    /// The same where commits don't wait for standbys (`sealed_failover: always`).
+    case successors
     /// There are no faults.
     case calm
 }

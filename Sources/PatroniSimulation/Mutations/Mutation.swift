@@ -96,6 +96,12 @@ enum Spoil: Sendable, Equatable {
     case neverHolds
     /// Standbys seal on a version of `/sync` that the leader doesn't rely on.
     case sealsOnAnything
+    /// A leader goes on without a silent successor before the store has taken the list without it.
+    case dropsSuccessorsAlone
+    /// A successor takes over whatever the leader has written since it sealed.
+    case succeedsOnAnyList
+    /// The fencer knows the lease, and not the successors' promises.
+    case fencesByLeaseAlone
     /// A new agent takes a running server for stopped.
     case missesFoundServer
     /// A leader trusts the one store server that answers it, whatever the majority says.
@@ -103,7 +109,7 @@ enum Spoil: Sendable, Equatable {
 }
 
 extension Mutation {
-    package static let all: [Mutation] = race + leading + synchronous + sealing + paused + coming + store
+    package static let all: [Mutation] = race + leading + synchronous + sealing + successors + paused + coming + store
 
     /// Mistakes that no known history shows: either another mechanism makes up for them, or no history hits the moment at
     /// which they do harm. They prove nothing.

@@ -66,6 +66,20 @@ struct SpoiledStore: ConfigurationStore {
         await inner.takeOver(sync, ifVersion: ifVersion, by: deadline)
     }
 
+    func writeSuccessors(_ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
+        let old = world.store.cluster.successors
+        let isShrinking = old.isLed(by: name) && list.standbys.count < old.standbys.count
+        if spoil == .dropsSuccessorsAlone && isShrinking { return .written(nil) }
+        return await inner.writeSuccessors(list, ifVersion: ifVersion, by: deadline)
+    }
+
+    func succeed(
+        _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        let version = spoil == .succeedsOnAnyList ? world.store.cluster.successors.version ?? ifVersion : ifVersion
+        return await inner.succeed(leader, writing: successors, ifVersion: version, by: deadline)
+    }
+
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         let outcome = await inner.claimInitialize(by: deadline)
         return spoil == .createsAnyway ? .written(nil) : outcome

@@ -11,6 +11,8 @@ struct SimulatedGuard: LeaseGuard {
         let own = world.lives[life]
         guard !own.isDead else { return }
         let late: Duration = world.plan.spoil == .guardArmedLate ? .seconds(15) : .zero
+        var end = end
+        if world.plan.spoil == .fencesByLeaseAlone, end != nil, case .held(let lease) = own.lease { end = lease }
         world.allowWrites(
             own.member, until: end.map { world.members[own.member].clock.global($0 - Fencing.margin) + late })
     }
@@ -21,6 +23,7 @@ struct SimulatedGuard: LeaseGuard {
         world.members[own.member].heldFrom = moment.map { world.members[own.member].clock.global($0) }
     }
 
+    var hasFencer: Bool { true }
     var obstacle: String? { nil }
     func newStrike() -> GuardStrike? { nil }
 }

@@ -85,7 +85,8 @@ struct SimulatedKeys: KeyServer {
 
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
         let (world, member) = (world, own.member)
-        let strays = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync].contains(write.key)
+        let strays = [ClusterKey.failover, ClusterKey.configuration, ClusterKey.sync, ClusterKey.successors].contains(
+            write.key)
         defer { happened(write) }
         let written = try await ask(
             by: deadline, detour: strays ? world.storeTrouble.strayWrites[member] ?? .zero : .zero
@@ -106,7 +107,9 @@ struct SimulatedKeys: KeyServer {
 
     /// The write has taken effect, whether its answer arrives or not.
     private func happened(_ write: KeyWrite) {
-        if write.key == ClusterKey.sync { world.happened(.syncWritten(own.member)) }
+        if write.key == ClusterKey.sync || write.key == ClusterKey.successors {
+            world.happened(.syncWritten(own.member))
+        }
         if write.operations.last == .delete(ClusterKey.leader) { world.happened(.released(own.member)) }
     }
 

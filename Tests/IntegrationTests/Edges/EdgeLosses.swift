@@ -11,9 +11,12 @@ extension IntegrationTests {
 
         private static var options: ClusterOptions {
             var options = ClusterOptions()
-            options.dynamic = ["ttl: 20", "loop_wait: 2", "retry_timeout: 3", "maximum_lag_on_failover: 104857600"]
+            options.dynamic = [
+                "ttl: 20", "loop_wait: 2", "retry_timeout: 3", "maximum_lag_on_failover: 104857600",
+                "sealed_failover: always", "sealed_failover_silence: 2",
+            ]
             options.dynamicPostgres = ["use_pg_rewind: true", "parameters: {wal_keep_size: 64MB, wal_level: logical}"]
-            // Nobody sees the rows without a login.
+            // Row values are shown only behind a login.
             options.environment = ["PATRONI_RESTAPI_USERNAME": "admin", "PATRONI_RESTAPI_PASSWORD": "secret"]
             return options
         }

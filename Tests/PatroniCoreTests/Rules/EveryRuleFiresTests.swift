@@ -14,7 +14,8 @@ enum EveryRule {
         + SwitchingOverTests.rows + StartingUpTests.rows + RecoveryTests.rows + RejoiningTests.rows
         + NotAnsweringTests.rows + PausedReplayTests.rows + LeaderRaceTests.rows + RaceOnRequestTests.rows
         + SynchronousRaceTests.rows
-        + HoldingTheLockTests.rows + FollowingTests.rows + SealedFailoverTests.rows + UpgradingTests.rows
+        + HoldingTheLockTests.rows + FollowingTests.rows + SealedFailoverTests.rows + SuccessorsTests.rows
+        + UpgradingTests.rows
 
     static let names: [String] = Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } }
 

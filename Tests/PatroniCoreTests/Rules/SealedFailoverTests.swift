@@ -179,8 +179,8 @@ extension Seal {
 
     /// It has written `/sync`, beta has answered, and since then heartbeats carry the version.
     private func exposed(_ sync: SyncState = quorum, answered names: [MemberName] = ["beta"]) -> WriteAllowance {
-        var allowance = WriteAllowance()
-        allowance.wrote(sync, .written(sync.version), answered: .start)
+        var allowance = WriteAllowance(.sync)
+        allowance.wrote(TakeoverList(sync), .written(sync.version), answered: .start)
         #expect(allowance.carried(at: .start, by: "alpha") == nil, "nobody has answered yet")
         for name in names { allowance.promised(by: name, for: .seconds(2), sent: .start) }
         #expect(allowance.carried(at: after(10), by: "alpha") == sync.version)
@@ -188,9 +188,10 @@ extension Seal {
     }
 
     private func seen(_ sync: SyncState, mayInherit: Bool = true, isPrimary: Bool = true) -> WriteAllowance {
-        var allowance = WriteAllowance()
+        var allowance = WriteAllowance(.sync)
         allowance.look(
-            at: sync, asked: .start, answered: .start, by: "alpha", isPrimary: isPrimary, mayInherit: mayInherit)
+            at: TakeoverList(sync), asked: .start, answered: .start, by: "alpha", isPrimary: isPrimary,
+            mayInherit: mayInherit)
         return allowance
     }
 
@@ -198,7 +199,7 @@ extension Seal {
         var allowance = seen(Self.quorum)
         allowance.promised(by: "beta", for: .seconds(2), sent: .start)
         #expect(allowance.step(at: .start, "alpha") == .hold)
-        allowance.wrote(Self.quorum, .written(KeyVersion(6)), answered: after(10))
+        allowance.wrote(TakeoverList(Self.quorum), .written(KeyVersion(6)), answered: after(10))
         #expect(allowance.step(at: after(20), "alpha") == .goOn)
     }
 
@@ -209,8 +210,8 @@ extension Seal {
     }
 
     @Test func `nobody can take over before a heartbeat has carried the version`() {
-        var allowance = WriteAllowance()
-        allowance.wrote(Self.quorum, .written(KeyVersion(5)), answered: .start)
+        var allowance = WriteAllowance(.sync)
+        allowance.wrote(TakeoverList(Self.quorum), .written(KeyVersion(5)), answered: .start)
         #expect(allowance.carried(at: .start, by: "alpha") == nil)
         #expect(allowance.end(of: "alpha") == nil)
         allowance.promised(by: "beta", for: .seconds(2), sent: .start)
@@ -252,21 +253,23 @@ extension Seal {
     @Test func `only a write that was confirmed ends the danger`() {
         var allowance = exposed()
         let lone = SyncState(leader: "alpha", quorum: 0, standbys: ["gamma"])
-        allowance.wrote(lone, .unknown(.noAnswer), answered: after(500))
-        allowance.wrote(lone, .conflict, answered: after(500))
-        allowance.wrote(Self.quorum, .written(Self.quorum.version), answered: after(500))
+        allowance.wrote(TakeoverList(lone), .unknown(.noAnswer), answered: after(500))
+        allowance.wrote(TakeoverList(lone), .conflict, answered: after(500))
+        allowance.wrote(TakeoverList(Self.quorum), .written(Self.quorum.version), answered: after(500))
         #expect(allowance.end(of: "alpha") == after(2010))
-        allowance.wrote(lone, .written(KeyVersion(6)), answered: after(1000))
+        allowance.wrote(TakeoverList(lone), .written(KeyVersion(6)), answered: after(1000))
         #expect(allowance.end(of: "alpha") == nil)
         // What was asked before is older than the answer.
         allowance.look(
-            at: Self.quorum, asked: after(900), answered: after(900), by: "alpha", isPrimary: true, mayInherit: true)
-        #expect(allowance.sync.version == KeyVersion(6))
+            at: TakeoverList(Self.quorum), asked: after(900), answered: after(900), by: "alpha", isPrimary: true,
+            mayInherit: true)
+        #expect(allowance.list.version == KeyVersion(6))
     }
 
     @Test func `without synchronous standbys nobody can take over`() {
-        var allowance = WriteAllowance()
-        allowance.wrote(SyncState(leader: "alpha", standbys: []), .written(KeyVersion(6)), answered: .start)
+        var allowance = WriteAllowance(.sync)
+        allowance.wrote(
+            TakeoverList(SyncState(leader: "alpha", standbys: [])), .written(KeyVersion(6)), answered: .start)
         allowance.promised(by: "beta", for: .seconds(2), sent: .start)
         #expect(allowance.carried(at: .start, by: "alpha") == nil)
         #expect(allowance.end(of: "alpha") == nil)
@@ -277,11 +280,13 @@ extension Seal {
         allowance.promised(by: "gamma", for: .seconds(2), sent: after(1000))
         let other = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6))
         allowance.look(
-            at: other, asked: after(1000), answered: after(1000), by: "alpha", isPrimary: true, mayInherit: true)
+            at: TakeoverList(other), asked: after(1000), answered: after(1000), by: "alpha", isPrimary: true,
+            mayInherit: true)
         #expect(allowance.step(at: after(1000), "alpha") == .hold)
         // As a standby it starts anew.
         allowance.look(
-            at: other, asked: after(2000), answered: after(2000), by: "alpha", isPrimary: false, mayInherit: true)
+            at: TakeoverList(other), asked: after(2000), answered: after(2000), by: "alpha", isPrimary: false,
+            mayInherit: true)
         #expect(allowance.end(of: "alpha") == nil)
     }
 
@@ -289,7 +294,8 @@ extension Seal {
     @Test func `when sync is gone only the leader key tells that nobody has taken over`() {
         var allowance = exposed()
         allowance.look(
-            at: .none, asked: after(1000), answered: after(1000), by: "alpha", isPrimary: true, mayInherit: true)
+            at: TakeoverList(.none), asked: after(1000), answered: after(1000), by: "alpha", isPrimary: true,
+            mayInherit: true)
         #expect(allowance.step(at: after(1000), "alpha") == .hold)
         allowance.leaderKeyWasOurs(at: after(1000))
         #expect(allowance.step(at: after(1100), "alpha") == .hold)
@@ -298,7 +304,7 @@ extension Seal {
     }
 
     @Test func `a leader is unheard when nobody has answered for two seconds`() {
-        var allowance = WriteAllowance()
+        var allowance = WriteAllowance(.sync)
         #expect(allowance.isHeard(at: after(9000)))
         _ = allowance.carried(at: .start, by: "alpha")
         #expect(allowance.isHeard(at: after(1900)))
@@ -311,9 +317,13 @@ extension Seal {
 @Suite("What is heard of the leader") struct LeaderSilenceTests {
     private func after(_ milliseconds: Int) -> Moment { .start + .milliseconds(milliseconds) }
 
+    private func list(_ version: KeyVersion?) -> TakeoverList {
+        TakeoverList(SyncState(leader: "alpha", standbys: ["beta"], version: version))
+    }
+
     private var heard: LeaderSilence {
         var silence = LeaderSilence()
-        silence.hear("alpha", on: KeyVersion(5), at: .start)
+        silence.hear("alpha", on: KeyVersion(5), at: .start, ClusterSettings())
         return silence
     }
 
@@ -343,25 +353,25 @@ extension Seal {
     @Test func `it comes back with the next heartbeat`() {
         var silence = heard
         silence.learn(isServerAlive: false, at: after(1100))
-        silence.hear("alpha", on: KeyVersion(5), at: after(3000))
+        silence.hear("alpha", on: KeyVersion(5), at: after(3000), ClusterSettings())
         #expect(silence.missed(at: after(3100)) == nil)
     }
 
     @Test func `a leader that has written sync since its last heartbeat is missed, and not given up`() {
         var silence = heard
         silence.learn(isServerAlive: false, at: after(1100))
-        #expect(!silence.maySeal(on: KeyVersion(5), at: after(1900)))
-        #expect(silence.maySeal(on: KeyVersion(5), at: after(2000)))
+        #expect(!silence.maySeal(on: list(KeyVersion(5)), at: after(1900)))
+        #expect(silence.maySeal(on: list(KeyVersion(5)), at: after(2000)))
         #expect(silence.missed(at: after(2500)) == "alpha")
-        #expect(!silence.maySeal(on: KeyVersion(6), at: after(9000)))
-        #expect(!silence.maySeal(on: nil, at: after(9000)))
+        #expect(!silence.maySeal(on: list(KeyVersion(6)), at: after(9000)))
+        #expect(!silence.maySeal(on: list(nil), at: after(9000)))
     }
 
     @Test func `who only asks for promises can't be replaced by seals`() {
         var silence = LeaderSilence()
-        silence.hear("alpha", on: nil, at: .start)
+        silence.hear("alpha", on: nil, at: .start, ClusterSettings())
         silence.learn(isServerAlive: false, at: after(1100))
         #expect(silence.missed(at: after(2000)) == "alpha")
-        #expect(!silence.maySeal(on: nil, at: after(9000)))
+        #expect(!silence.maySeal(on: list(nil), at: after(9000)))
     }
 }
