@@ -14,6 +14,7 @@ extension HistoryPlan {
         dynamic["sealed_failover"] = "always"
         if source.chance(40) { dynamic["sealed_failover_silence"] = source.pick([2, 2, 3, 10]) }
         if source.chance(80) { hasFencer = true }
+        if source.chance(25) { dynamic["maximum_lag_on_failover"] = 10_000 }
         if source.chance(asked ? 70 : 30) {
             let silence = dynamic["sealed_failover_silence"]?.int.map { Duration.seconds($0) } ?? .seconds(5)
             chain = FaultChain.drawSuccession(&source, silence: silence, busy: busy)
@@ -67,8 +68,9 @@ extension FaultChain {
             // The standbys fall behind, and then the primary's machine dies.
             case 4:
                 [
-                    link(.stalledDisk(1), for: .seconds(25)), link(.serverCrash(2), after: .seconds(20), for: .zero),
-                    link(.nodeCrash(0), after: source.duration(.zero...(.seconds(5))), for: long),
+                    link(.serverFreeze(1), for: .seconds(25)),
+                    link(.serverFreeze(2), after: .seconds(5), for: .seconds(20)),
+                    link(.nodeCrash(0), after: source.duration(.seconds(15)...(.seconds(20))), for: long),
                 ]
             // A successor falls silent while the store can't be told.
             default:

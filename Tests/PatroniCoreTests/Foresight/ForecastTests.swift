@@ -92,6 +92,17 @@ import Testing
         #expect(forecast.loss == .nothing)
     }
 
+    @Test func `with sealed_failover always an asynchronous standby waits for the silence`() throws {
+        let live = LiveCluster.synchronous()
+        var settings = live.settings
+        (settings.synchronousMode, settings.sealsAlways) = (.off, true)
+        let forecast = live.with(settings).forecast(.dies("alpha"))
+        #expect(forecast.leaders == ["beta", "gamma"])
+        let span = try #require(pause(forecast))
+        #expect(span.lowerBound >= .seconds(4) && span.upperBound <= .seconds(10), "\(span)")
+        #expect(forecast.loss != .nothing)
+    }
+
     @Test func `a leader that is cut off stops before its lease ends`() throws {
         let forecast = LiveCluster.healthy.forecast(.isCutOff("alpha"))
         #expect(forecast.leaders == ["beta", "gamma"])
