@@ -120,9 +120,7 @@ extension WallTime {
         guard words.count == 6, words[5] == "GMT", let month = months.firstIndex(of: String(words[2])) else {
             return nil
         }
-        let iso = "\(words[3])-\((month + 1).padded(2))-\(words[1])T\(words[4])Z"
-        guard case .absolute(let parsed) = Self.parse(iso) else { return nil }
-        self = parsed
+        self.init(text: "\(words[3])-\((month + 1).padded(2))-\(words[1])T\(words[4])Z")
     }
 }
 

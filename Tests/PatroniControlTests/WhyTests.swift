@@ -1,9 +1,9 @@
 // What `patronictl why` makes of the members' answers.
 
-import PatroniCore
 import Testing
 
 @testable import PatroniControl
+@testable import PatroniCore
 
 @Suite("why") struct WhyTests {
     private let noon = WallTime(secondsSince1970: 1_795_262_400)

@@ -150,7 +150,7 @@ struct WhyReport: Sendable {
     private func losses(since change: Story?) -> [String] {
         answers.compactMap { answer in
             guard let lost = answer.page?["lost"], let text = lost["text"]?.string, let change,
-                case .absolute(let at)? = lost["at"]?.string.flatMap(WallTime.parse), at >= change.began
+                let at = lost["at"]?.wallTime, at >= change.began
             else { return nil }
             return "\(text)\(lost["transactions"] == 0 ? "" : " (patronictl lost)")\n"
         }

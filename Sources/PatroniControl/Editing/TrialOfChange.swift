@@ -75,7 +75,7 @@ struct TrialOfChange: Sendable {
         let command = (["patronictl edit-config --confirmed"] + [cluster].compactMap(\.self)).joined(separator: " ")
         let patience =
             isLeader ? .zero : UnconfirmedChange.patience(loopWait: ClusterSettings(dynamic: written).loopWait)
-        let time = LocalTime.stamp(change.until + patience + (.zero - undoer.clockAhead))
+        let time = LocalTime.stamp(change.until + patience - undoer.clockAhead)
         let who =
             isLeader ? "" : " by \(undoer.name) (the leader runs Patroni or an older version, or doesn't answer)"
         return "It is undone at \(time)\(who), unless you keep it: \(command)"

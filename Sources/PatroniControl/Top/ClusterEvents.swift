@@ -14,7 +14,7 @@ struct ClusterEvent: Hashable {
         for (name, answer) in picture.answers {
             guard let why = answer.why else { continue }
             for story in [why["last_leader_change"], why["last_change"]].compactMap({ Story(json: $0) }) {
-                events.insert(ClusterEvent(at: story.ended + (.zero - answer.clockAhead), text: story.inOneLine))
+                events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.inOneLine))
                 if story.isTakeover { takeovers.append(story) }
             }
             if let failure = why["last_failure"], let task = failure["task"]?.string,
@@ -23,7 +23,7 @@ struct ClusterEvent: Hashable {
                 let reason = failure["why"]?.string ?? "no reason"
                 events.insert(
                     ClusterEvent(
-                        at: at + (.zero - answer.clockAhead), text: "\(name): \(task) failed: \(reason)",
+                        at: at - answer.clockAhead, text: "\(name): \(task) failed: \(reason)",
                         isFailure: true))
             }
         }

@@ -81,7 +81,7 @@ package struct MemberAnswer: Sendable {
     /// When the store last answered the member.
     package var storeSeen: WallTime? {
         guard let seconds = page?["dcs_last_seen"]?.int, seconds > 0 else { return nil }
-        return WallTime(secondsSince1970: seconds) + (.zero - clockAhead)
+        return WallTime(secondsSince1970: seconds) - clockAhead
     }
 
     /// The standbys that stream from it: application name and synchronous state.

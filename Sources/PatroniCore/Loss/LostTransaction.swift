@@ -22,7 +22,7 @@ package struct LostTransaction: Sendable, Hashable {
 
     package init?(json: JSON) {
         guard let number = json["transaction"]?.int.flatMap({ UInt32(exactly: $0) }),
-            case .absolute(let at)? = json["committed"]?.string.flatMap(WallTime.parse)
+            let at = json["committed"]?.wallTime
         else { return nil }
         self.init(number: number, at: at)
         for statement in json["statements"]?.array ?? [] {

@@ -100,7 +100,7 @@ extension LostTail {
     }
 
     package init?(json: JSON?) {
-        guard let json, let member = json["member"]?.string, let at = json["at"]?.string.flatMap(WallTime.read),
+        guard let json, let member = json["member"]?.string, let at = json["at"]?.wallTime,
             let timeline = json["timeline"]?.int.flatMap(Timeline.init(number:)),
             let fork = json["fork"]?.string.flatMap({ LSN($0) })
         else { return nil }
@@ -133,8 +133,8 @@ extension Loss {
         self.transactions = Int(transactions)
         catalogueChanges = Int(json["catalogue_changes"]?.int ?? 0)
         prepared = Int(json["prepared"]?.int ?? 0)
-        firstCommit = json["first_commit"]?.string.flatMap(WallTime.read)
-        lastCommit = json["last_commit"]?.string.flatMap(WallTime.read)
+        firstCommit = json["first_commit"]?.wallTime
+        lastCommit = json["last_commit"]?.wallTime
         tables = json["tables"]?.array?.compactMap { LostRows(json: $0) } ?? []
     }
 }
@@ -156,13 +156,6 @@ extension LostRows {
         updated = Int(json["updated"]?.int ?? 0)
         deleted = Int(json["deleted"]?.int ?? 0)
         fate = json["also"]?.string.flatMap { Fate(rawValue: $0) }
-    }
-}
-
-extension WallTime {
-    fileprivate static func read(_ text: String) -> WallTime? {
-        guard case .absolute(let time)? = parse(text) else { return nil }
-        return time
     }
 }
 

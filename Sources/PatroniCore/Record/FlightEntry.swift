@@ -49,6 +49,7 @@ extension FlightEntry {
     /// One line of JSON without its end, free of secrets, with a checksum as the last field.
     package func line() throws -> String {
         var entry = self
+        var isLastCurrent = false
         if case .letGo(var record) = event {
             record.observation = Redaction.observation(record.observation)
             entry.event = .letGo(record)
@@ -56,18 +57,13 @@ extension FlightEntry {
         if case .turn(var turn) = event {
             turn.observation = Redaction.observation(turn.observation)
             // In ordinary times both are the same, and they are the longest part.
-            let isSame = turn.cluster == turn.observation.lastClusterWithLeader
-            if isSame { turn.observation.lastClusterWithLeader = nil }
+            isLastCurrent = turn.cluster == turn.observation.lastClusterWithLeader
+            if isLastCurrent { turn.observation.lastClusterWithLeader = nil }
             entry.event = .turn(turn)
-            return try entry.sealed(isLeaderSeen: isSame)
         }
-        return try entry.sealed(isLeaderSeen: false)
-    }
-
-    private func sealed(isLeaderSeen: Bool) throws -> String {
-        guard case .object(var object) = Redaction.tree(try JSON(encoding: self)) else { return "" }
+        guard case .object(var object) = Redaction.tree(try JSON(encoding: entry)) else { return "" }
         object["format"] = .int(Self.format)
-        if isLeaderSeen { object["last_is_current"] = true }
+        if isLastCurrent { object["last_is_current"] = true }
         let text = object.text().dropLast()
         return text + Self.sumMark + Self.sum(text) + "\"}"
     }

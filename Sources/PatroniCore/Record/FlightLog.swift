@@ -54,10 +54,6 @@ package struct FlightLog: Sendable {
         }
         var turn = turn
         turn.leaderLastSeen = seen
-        return note(turn: turn)
-    }
-
-    private mutating func note(turn: TurnRecord) -> FlightEntry {
         let ended = turn.wallTime(of: turn.began + turn.took)
         return note(FlightEntry(at: ended, member: turn.observation.me, event: .turn(turn)))
     }

@@ -9,7 +9,7 @@ extension JSON {
     /// Decodes the value that this JSON was encoded from.
     package func decoded<T: Decodable>(_ type: T.Type) throws(RecordError) -> T {
         do {
-            return try TreeDecoder(self, []).value(type)
+            return try TreeDecoder(json: self, codingPath: []).value(type)
         } catch let error as DecodingError {
             throw RecordError(error.shortText)
         } catch {
@@ -54,11 +54,6 @@ private struct TreeDecoder: Decoder {
     let codingPath: [any CodingKey]
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
-    init(_ json: JSON, _ path: [any CodingKey]) {
-        self.json = json
-        codingPath = path
-    }
-
     func mismatch(_ wanted: String) -> DecodingError {
         .dataCorrupted(.init(codingPath: codingPath, debugDescription: "expected \(wanted)"))
     }
@@ -80,7 +75,7 @@ private struct TreeDecoder: Decoder {
         guard var object = json.object, let blank = try JSON(encoding: type.blank).object else { return nil }
         let missing = blank.pairs.filter { object[$0.key] == nil }
         for pair in missing { object[pair.key] = pair.value }
-        return missing.isEmpty ? nil : TreeDecoder(.object(object), codingPath)
+        return missing.isEmpty ? nil : TreeDecoder(json: .object(object), codingPath: codingPath)
     }
 
     private func readable<T>(_ type: T.Type) -> T? {
@@ -90,11 +85,6 @@ private struct TreeDecoder: Decoder {
         if type == Duration.self { return json.int.map { Duration.nanoseconds($0) } as? T }
         if type == WallTime.self, let time = json.wallTime { return time as? T }
         return nil
-    }
-
-    func integer<N: FixedWidthInteger>(_ type: N.Type) throws -> N {
-        if let number = json.int.flatMap(N.init(exactly:)) ?? json.string.flatMap({ N($0) }) { return number }
-        throw mismatch("a whole number")
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
@@ -107,41 +97,36 @@ private struct TreeDecoder: Decoder {
         return ListReader(decoder: self, values: values)
     }
 
-    func singleValueContainer() -> any SingleValueDecodingContainer { ValueReader(decoder: self) }
+    func singleValueContainer() -> any SingleValueDecodingContainer { self }
 }
 
-private struct ValueReader: SingleValueDecodingContainer {
-    let decoder: TreeDecoder
-    var codingPath: [any CodingKey] { decoder.codingPath }
-
-    func decodeNil() -> Bool { decoder.json.isNull }
+/// Booleans, texts and numbers end up here, wherever they stand: they decode themselves from a single value.
+extension TreeDecoder: SingleValueDecodingContainer {
+    func decodeNil() -> Bool { json.isNull }
     func decode(_ type: Bool.Type) throws -> Bool {
-        guard let value = decoder.json.bool else { throw decoder.mismatch("true or false") }
+        guard let value = json.bool else { throw mismatch("true or false") }
         return value
     }
     func decode(_ type: String.Type) throws -> String {
-        guard let value = decoder.json.string else { throw decoder.mismatch("a text") }
+        guard let value = json.string else { throw mismatch("a text") }
         return value
     }
     func decode(_ type: Double.Type) throws -> Double {
-        switch decoder.json {
+        switch json {
         case .double(let value): return value
         case .int(let value): return Double(value)
-        default: throw decoder.mismatch("a number")
+        default: throw mismatch("a number")
         }
     }
     func decode(_ type: Float.Type) throws -> Float { Float(try decode(Double.self)) }
-    func decode(_ type: Int.Type) throws -> Int { try decoder.integer(type) }
-    func decode(_ type: Int8.Type) throws -> Int8 { try decoder.integer(type) }
-    func decode(_ type: Int16.Type) throws -> Int16 { try decoder.integer(type) }
-    func decode(_ type: Int32.Type) throws -> Int32 { try decoder.integer(type) }
-    func decode(_ type: Int64.Type) throws -> Int64 { try decoder.integer(type) }
-    func decode(_ type: UInt.Type) throws -> UInt { try decoder.integer(type) }
-    func decode(_ type: UInt8.Type) throws -> UInt8 { try decoder.integer(type) }
-    func decode(_ type: UInt16.Type) throws -> UInt16 { try decoder.integer(type) }
-    func decode(_ type: UInt32.Type) throws -> UInt32 { try decoder.integer(type) }
-    func decode(_ type: UInt64.Type) throws -> UInt64 { try decoder.integer(type) }
-    func decode<T: Decodable>(_ type: T.Type) throws -> T { try decoder.value(type) }
+    func decode<Number: FixedWidthInteger & Decodable>(_ type: Number.Type) throws -> Number {
+        // A number that doesn't fit into 64 bits with a sign was written as text.
+        guard let number = json.int.flatMap(Number.init(exactly:)) ?? json.string.flatMap({ Number($0) }) else {
+            throw mismatch("a whole number")
+        }
+        return number
+    }
+    func decode<T: Decodable>(_ type: T.Type) throws -> T { try value(type) }
 }
 
 private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
@@ -156,25 +141,10 @@ private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
         guard let json = object[key.stringValue] else {
             throw DecodingError.keyNotFound(key, .init(codingPath: codingPath, debugDescription: "missing"))
         }
-        return TreeDecoder(json, codingPath + [key])
+        return TreeDecoder(json: json, codingPath: codingPath + [key])
     }
 
-    private func value(_ key: Key) throws -> ValueReader { ValueReader(decoder: try at(key)) }
-    func decodeNil(forKey key: Key) throws -> Bool { try value(key).decodeNil() }
-    func decode(_ type: Bool.Type, forKey key: Key) throws -> Bool { try value(key).decode(type) }
-    func decode(_ type: String.Type, forKey key: Key) throws -> String { try value(key).decode(type) }
-    func decode(_ type: Double.Type, forKey key: Key) throws -> Double { try value(key).decode(type) }
-    func decode(_ type: Float.Type, forKey key: Key) throws -> Float { try value(key).decode(type) }
-    func decode(_ type: Int.Type, forKey key: Key) throws -> Int { try value(key).decode(type) }
-    func decode(_ type: Int8.Type, forKey key: Key) throws -> Int8 { try value(key).decode(type) }
-    func decode(_ type: Int16.Type, forKey key: Key) throws -> Int16 { try value(key).decode(type) }
-    func decode(_ type: Int32.Type, forKey key: Key) throws -> Int32 { try value(key).decode(type) }
-    func decode(_ type: Int64.Type, forKey key: Key) throws -> Int64 { try value(key).decode(type) }
-    func decode(_ type: UInt.Type, forKey key: Key) throws -> UInt { try value(key).decode(type) }
-    func decode(_ type: UInt8.Type, forKey key: Key) throws -> UInt8 { try value(key).decode(type) }
-    func decode(_ type: UInt16.Type, forKey key: Key) throws -> UInt16 { try value(key).decode(type) }
-    func decode(_ type: UInt32.Type, forKey key: Key) throws -> UInt32 { try value(key).decode(type) }
-    func decode(_ type: UInt64.Type, forKey key: Key) throws -> UInt64 { try value(key).decode(type) }
+    func decodeNil(forKey key: Key) throws -> Bool { try at(key).decodeNil() }
     func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T { try at(key).value(type) }
 
     func nestedContainer<Nested: CodingKey>(
@@ -183,7 +153,7 @@ private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer {
         try at(key).unkeyedContainer()
     }
-    func superDecoder() -> any Decoder { TreeDecoder(object["super"] ?? .null, codingPath) }
+    func superDecoder() -> any Decoder { TreeDecoder(json: object["super"] ?? .null, codingPath: codingPath) }
     func superDecoder(forKey key: Key) throws -> any Decoder { try at(key) }
 }
 
@@ -192,11 +162,6 @@ private struct ListReader: UnkeyedDecodingContainer {
     let values: [JSON]
     var currentIndex = 0
 
-    init(decoder: TreeDecoder, values: [JSON]) {
-        self.decoder = decoder
-        self.values = values
-    }
-
     var codingPath: [any CodingKey] { decoder.codingPath }
     var count: Int? { values.count }
     var isAtEnd: Bool { currentIndex >= values.count }
@@ -204,29 +169,14 @@ private struct ListReader: UnkeyedDecodingContainer {
     private mutating func next() throws -> TreeDecoder {
         guard !isAtEnd else { throw decoder.mismatch("a longer list") }
         defer { currentIndex += 1 }
-        return TreeDecoder(values[currentIndex], codingPath + [Step(intValue: currentIndex)])
+        return TreeDecoder(json: values[currentIndex], codingPath: codingPath + [Step(intValue: currentIndex)])
     }
 
-    private mutating func value() throws -> ValueReader { ValueReader(decoder: try next()) }
     mutating func decodeNil() throws -> Bool {
         guard !isAtEnd, values[currentIndex].isNull else { return false }
         currentIndex += 1
         return true
     }
-    mutating func decode(_ type: Bool.Type) throws -> Bool { try value().decode(type) }
-    mutating func decode(_ type: String.Type) throws -> String { try value().decode(type) }
-    mutating func decode(_ type: Double.Type) throws -> Double { try value().decode(type) }
-    mutating func decode(_ type: Float.Type) throws -> Float { try value().decode(type) }
-    mutating func decode(_ type: Int.Type) throws -> Int { try value().decode(type) }
-    mutating func decode(_ type: Int8.Type) throws -> Int8 { try value().decode(type) }
-    mutating func decode(_ type: Int16.Type) throws -> Int16 { try value().decode(type) }
-    mutating func decode(_ type: Int32.Type) throws -> Int32 { try value().decode(type) }
-    mutating func decode(_ type: Int64.Type) throws -> Int64 { try value().decode(type) }
-    mutating func decode(_ type: UInt.Type) throws -> UInt { try value().decode(type) }
-    mutating func decode(_ type: UInt8.Type) throws -> UInt8 { try value().decode(type) }
-    mutating func decode(_ type: UInt16.Type) throws -> UInt16 { try value().decode(type) }
-    mutating func decode(_ type: UInt32.Type) throws -> UInt32 { try value().decode(type) }
-    mutating func decode(_ type: UInt64.Type) throws -> UInt64 { try value().decode(type) }
     mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try next().value(type) }
 
     mutating func nestedContainer<Nested: CodingKey>(

@@ -57,7 +57,7 @@ private final class EncodingNode {
         if let json = JSON.readable(value) {
             content = .value(json)
         } else {
-            try value.encode(to: TreeEncoder(self))
+            try value.encode(to: TreeEncoder(node: self))
             if let unordered = value as? any Unordered { sort(by: unordered.stride) }
         }
     }
@@ -76,9 +76,6 @@ private final class EncodingNode {
     }
 
     func set(_ json: JSON) { content = .value(json) }
-
-    /// A number that doesn't fit into 64 bits with a sign is written as text.
-    func set(unsigned number: UInt64) { set(Int64(exactly: number).map(JSON.int) ?? .string(String(number))) }
 
     func becomeObject() { if case .nothing = content { content = .object([]) } }
     func becomeArray() { if case .nothing = content { content = .array([]) } }
@@ -103,8 +100,6 @@ private struct TreeEncoder: Encoder {
     let codingPath: [any CodingKey] = []
     var userInfo: [CodingUserInfoKey: Any] { [:] }
 
-    init(_ node: EncodingNode) { self.node = node }
-
     func container<Key: CodingKey>(keyedBy type: Key.Type) -> KeyedEncodingContainer<Key> {
         node.becomeObject()
         return KeyedEncodingContainer(KeyedWriter<Key>(node: node))
@@ -115,7 +110,7 @@ private struct TreeEncoder: Encoder {
         return ListWriter(node: node)
     }
 
-    func singleValueContainer() -> any SingleValueEncodingContainer { ValueWriter(node: node) }
+    func singleValueContainer() -> any SingleValueEncodingContainer { self }
 }
 
 private struct KeyedWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
@@ -124,30 +119,16 @@ private struct KeyedWriter<Key: CodingKey>: KeyedEncodingContainerProtocol {
 
     private func at(_ key: Key) -> EncodingNode { node.child(key.stringValue) }
     func encodeNil(forKey key: Key) { at(key).set(.null) }
-    func encode(_ value: Bool, forKey key: Key) { at(key).set(.bool(value)) }
-    func encode(_ value: String, forKey key: Key) { at(key).set(.string(value)) }
-    func encode(_ value: Double, forKey key: Key) { at(key).set(.double(value)) }
-    func encode(_ value: Float, forKey key: Key) { at(key).set(.double(Double(value))) }
-    func encode(_ value: Int, forKey key: Key) { at(key).set(.int(Int64(value))) }
-    func encode(_ value: Int8, forKey key: Key) { at(key).set(.int(Int64(value))) }
-    func encode(_ value: Int16, forKey key: Key) { at(key).set(.int(Int64(value))) }
-    func encode(_ value: Int32, forKey key: Key) { at(key).set(.int(Int64(value))) }
-    func encode(_ value: Int64, forKey key: Key) { at(key).set(.int(value)) }
-    func encode(_ value: UInt, forKey key: Key) { at(key).set(unsigned: UInt64(value)) }
-    func encode(_ value: UInt8, forKey key: Key) { at(key).set(.int(Int64(value))) }
-    func encode(_ value: UInt16, forKey key: Key) { at(key).set(.int(Int64(value))) }
-    func encode(_ value: UInt32, forKey key: Key) { at(key).set(.int(Int64(value))) }
-    func encode(_ value: UInt64, forKey key: Key) { at(key).set(unsigned: value) }
     func encode<T: Encodable>(_ value: T, forKey key: Key) throws { try at(key).write(value) }
 
     func nestedContainer<Nested: CodingKey>(
         keyedBy type: Nested.Type, forKey key: Key
-    ) -> KeyedEncodingContainer<Nested> { TreeEncoder(at(key)).container(keyedBy: type) }
+    ) -> KeyedEncodingContainer<Nested> { TreeEncoder(node: at(key)).container(keyedBy: type) }
     func nestedUnkeyedContainer(forKey key: Key) -> any UnkeyedEncodingContainer {
-        TreeEncoder(at(key)).unkeyedContainer()
+        TreeEncoder(node: at(key)).unkeyedContainer()
     }
-    func superEncoder() -> any Encoder { TreeEncoder(node.child("super")) }
-    func superEncoder(forKey key: Key) -> any Encoder { TreeEncoder(at(key)) }
+    func superEncoder() -> any Encoder { TreeEncoder(node: node.child("super")) }
+    func superEncoder(forKey key: Key) -> any Encoder { TreeEncoder(node: at(key)) }
 }
 
 private struct ListWriter: UnkeyedEncodingContainer {
@@ -156,47 +137,25 @@ private struct ListWriter: UnkeyedEncodingContainer {
     var count: Int { node.count }
 
     func encodeNil() { node.next().set(.null) }
-    func encode(_ value: Bool) { node.next().set(.bool(value)) }
-    func encode(_ value: String) { node.next().set(.string(value)) }
-    func encode(_ value: Double) { node.next().set(.double(value)) }
-    func encode(_ value: Float) { node.next().set(.double(Double(value))) }
-    func encode(_ value: Int) { node.next().set(.int(Int64(value))) }
-    func encode(_ value: Int8) { node.next().set(.int(Int64(value))) }
-    func encode(_ value: Int16) { node.next().set(.int(Int64(value))) }
-    func encode(_ value: Int32) { node.next().set(.int(Int64(value))) }
-    func encode(_ value: Int64) { node.next().set(.int(value)) }
-    func encode(_ value: UInt) { node.next().set(unsigned: UInt64(value)) }
-    func encode(_ value: UInt8) { node.next().set(.int(Int64(value))) }
-    func encode(_ value: UInt16) { node.next().set(.int(Int64(value))) }
-    func encode(_ value: UInt32) { node.next().set(.int(Int64(value))) }
-    func encode(_ value: UInt64) { node.next().set(unsigned: value) }
     func encode<T: Encodable>(_ value: T) throws { try node.next().write(value) }
 
     func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) -> KeyedEncodingContainer<Nested> {
-        TreeEncoder(node.next()).container(keyedBy: type)
+        TreeEncoder(node: node.next()).container(keyedBy: type)
     }
-    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer { TreeEncoder(node.next()).unkeyedContainer() }
-    func superEncoder() -> any Encoder { TreeEncoder(node.next()) }
+    func nestedUnkeyedContainer() -> any UnkeyedEncodingContainer { TreeEncoder(node: node.next()).unkeyedContainer() }
+    func superEncoder() -> any Encoder { TreeEncoder(node: node.next()) }
 }
 
-private struct ValueWriter: SingleValueEncodingContainer {
-    let node: EncodingNode
-    let codingPath: [any CodingKey] = []
-
+/// Booleans, texts and numbers end up here, wherever they stand: they encode themselves as a single value.
+extension TreeEncoder: SingleValueEncodingContainer {
     func encodeNil() { node.set(.null) }
     func encode(_ value: Bool) { node.set(.bool(value)) }
     func encode(_ value: String) { node.set(.string(value)) }
     func encode(_ value: Double) { node.set(.double(value)) }
     func encode(_ value: Float) { node.set(.double(Double(value))) }
-    func encode(_ value: Int) { node.set(.int(Int64(value))) }
-    func encode(_ value: Int8) { node.set(.int(Int64(value))) }
-    func encode(_ value: Int16) { node.set(.int(Int64(value))) }
-    func encode(_ value: Int32) { node.set(.int(Int64(value))) }
-    func encode(_ value: Int64) { node.set(.int(value)) }
-    func encode(_ value: UInt) { node.set(unsigned: UInt64(value)) }
-    func encode(_ value: UInt8) { node.set(.int(Int64(value))) }
-    func encode(_ value: UInt16) { node.set(.int(Int64(value))) }
-    func encode(_ value: UInt32) { node.set(.int(Int64(value))) }
-    func encode(_ value: UInt64) { node.set(unsigned: value) }
+    /// A number that doesn't fit into 64 bits with a sign is written as text.
+    func encode<Number: FixedWidthInteger & Encodable>(_ value: Number) {
+        node.set(Int64(exactly: value).map(JSON.int) ?? .string(String(value)))
+    }
     func encode<T: Encodable>(_ value: T) throws { try node.write(value) }
 }

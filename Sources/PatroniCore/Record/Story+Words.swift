@@ -3,31 +3,23 @@
 extension FlightEntry {
     /// This entry's part of a story; `previous` is the turn that was told before it.
     package func lines(after previous: TurnRecord?) -> [Story.Line] {
+        func line(_ text: String, took: Duration? = nil) -> [Story.Line] {
+            [Story.Line(at: at, text: text, took: took)]
+        }
         switch event {
-        case .started(let version): [Story.Line(at: at, text: "the agent has started, version \(version)")]
-        case .requested(let job): [Story.Line(at: at, text: "an operator asked for it; began: \(job.name)")]
-        case .ended(let job, let outcome, took: let took):
-            [Story.Line(at: at, text: "\(job.name): \(outcome.words)", took: took)]
-        case .nobodyLeads(let report): [Story.Line(at: at, text: report.text)]
-        case .letGo(let record): record.lines
-        case .promotion(let record): record.lines
+        case .started(let version): return line("the agent has started, version \(version)")
+        case .requested(let job): return line("an operator asked for it; began: \(job.name)")
+        case .ended(let job, let outcome, took: let took): return line("\(job.name): \(outcome.words)", took: took)
+        case .nobodyLeads(let report): return line(report.text)
+        case .letGo(let record): return record.lines
+        case .promotion(let record): return record.lines
         case .fenced(let processes, ago: let ago):
-            [
-                Story.Line(
-                    at: at + (.zero - ago),
-                    text:
-                        "the fencer ended PostgreSQL (\(processes) processes): the lease was over, the agent stood still"
-                )
-            ]
-        case .held:
-            [
-                Story.Line(
-                    at: at, text: "PostgreSQL was made to stand still: neither enough standbys nor the store answered")
-            ]
-        case .released(after: let span):
-            [Story.Line(at: at, text: "PostgreSQL goes on: they answer again", took: span)]
-        case .lost(let sentence): [Story.Line(at: at, text: sentence)]
-        case .turn(let turn): turn.lines(after: previous)
+            let text = "the fencer ended PostgreSQL (\(processes) processes): the lease was over, the agent stood still"
+            return [Story.Line(at: at - ago, text: text)]
+        case .held: return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
+        case .released(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
+        case .lost(let sentence): return line(sentence)
+        case .turn(let turn): return turn.lines(after: previous)
         }
     }
 }
@@ -169,21 +161,18 @@ extension ShutdownRecord {
     /// How the key was released, without the waiting in between.
     package var lines: [Story.Line] {
         steps.compactMap { step in
-            let at = wallTime(of: step.began + step.took)
+            func line(_ text: String, took: Duration? = nil) -> Story.Line {
+                Story.Line(at: wallTime(of: step.began + step.took), text: text, took: took)
+            }
             switch (step.step, step.event) {
-            case (.orderStop(let mode), _): return Story.Line(at: at, text: "told PostgreSQL to stop, \(mode.rawValue)")
+            case (.orderStop(let mode), _): return line("told PostgreSQL to stop, \(mode.rawValue)")
             case (_, .checkpointWritten(let checkpoint, _)):
-                return Story.Line(
-                    at: at, text: "PostgreSQL has written its last record at \(checkpoint.lastPosition)",
-                    took: step.took)
-            case (_, .serverStopped): return Story.Line(at: at, text: "PostgreSQL has stopped", took: step.took)
-            case (_, .stopFailed(let why)): return Story.Line(at: at, text: "PostgreSQL did not stop: \(why)")
-            case (.releaseKey, .keyReleased(let outcome)):
-                return Story.Line(
-                    at: at,
-                    text: outcome.isWritten ? "gave the leader key away" : "the leader key could not be given away",
-                    took: step.took)
-            case (.finished(.leftRunning), _): return Story.Line(at: at, text: "PostgreSQL is left running")
+                return line("PostgreSQL has written its last record at \(checkpoint.lastPosition)", took: step.took)
+            case (_, .serverStopped): return line("PostgreSQL has stopped", took: step.took)
+            case (_, .stopFailed(let why)): return line("PostgreSQL did not stop: \(why)")
+            case (.releaseKey, .keyReleased(.written)): return line("gave the leader key away", took: step.took)
+            case (.releaseKey, .keyReleased): return line("the leader key could not be given away", took: step.took)
+            case (.finished(.leftRunning), _): return line("PostgreSQL is left running")
             default: return nil
             }
         }

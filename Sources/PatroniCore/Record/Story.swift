@@ -37,15 +37,6 @@ package struct Story: Sendable, Hashable {
         /// The rule's sentence.
         package var because: String?
 
-        package init(
-            at: WallTime, text: String, took: Duration? = nil, rule: String? = nil, because: String? = nil
-        ) {
-            self.at = at
-            self.text = text
-            self.took = took
-            self.rule = rule
-            self.because = because
-        }
     }
 
     package var member: MemberName
@@ -57,19 +48,6 @@ package struct Story: Sendable, Hashable {
     package var lines: [Line]
     /// PostgreSQL's timeline at the end: it tells one change of leader from the next.
     package var timeline: Timeline?
-
-    package init(
-        member: MemberName, before: Standing?, after: Standing?, began: WallTime, ended: WallTime, lines: [Line],
-        timeline: Timeline? = nil
-    ) {
-        self.member = member
-        self.before = before
-        self.after = after
-        self.began = began
-        self.ended = ended
-        self.lines = lines
-        self.timeline = timeline
-    }
 
     /// Another member leads than before.
     package var isLeaderChange: Bool { leader(after) != nil && leader(after) != leader(before) }

@@ -16,6 +16,8 @@ package struct WallTime: Sendable, Hashable, Comparable, Codable {
         WallTime(microseconds: left.microseconds + right.inNanoseconds / 1000)
     }
 
+    package static func - (left: WallTime, right: Duration) -> WallTime { left + (.zero - right) }
+
     package var secondsSince1970: Int64 { microseconds.flooredDivision(by: 1_000_000).quotient }
 }
 
