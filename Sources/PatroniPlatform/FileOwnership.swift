@@ -1,6 +1,7 @@
 // Owner and mode of files, and the space on their disks. Blocking: call it off the cooperative pool.
 
 import Glibc
+import PatroniCore
 
 /// Owner and mode of a file or directory, links followed.
 package struct FileOwnership: Sendable, Hashable {
@@ -20,10 +21,7 @@ package struct FileOwnership: Sendable, Hashable {
     }
 
     /// As `chmod` takes it: `0750`, `2770`.
-    package static func text(mode: UInt32) -> String {
-        let digits = String(mode, radix: 8)
-        return String(repeating: "0", count: max(0, 4 - digits.count)) + digits
-    }
+    package static func text(mode: UInt32) -> String { mode.padded(4, radix: 8) }
 }
 
 /// How full a file system is.

@@ -1,5 +1,7 @@
 // Values of the type jsonb as text.
 
+import PatroniCore
+
 /// A container is a list of entries of four bytes, each with a kind and a length or an end, and the data behind them.
 enum BinaryJSON {
     static func text(_ bytes: [UInt8]) -> String? { container(bytes, 0, depth: 0) }
@@ -76,9 +78,7 @@ enum BinaryJSON {
             case "\n": out += "\\n"
             case "\r": out += "\\r"
             case "\t": out += "\\t"
-            case _ where scalar.value < 0x20:
-                let digits = String(scalar.value, radix: 16)
-                out += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+            case _ where scalar.value < 0x20: out += "\\u" + scalar.value.padded(4, radix: 16)
             default: out.unicodeScalars.append(scalar)
             }
         }

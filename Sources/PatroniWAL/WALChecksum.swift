@@ -1,9 +1,16 @@
-// The checksum of WAL records: Castagnoli's polynomial, reflected, eight bytes at a time.
+// The checksum of WAL records and of pg_control: Castagnoli's polynomial, reflected, eight bytes at a time.
 
-struct WALChecksum {
+package struct WALChecksum {
     private var state = ~UInt32(0)
 
     var value: UInt32 { ~state }
+
+    /// The checksum of the first `count` bytes.
+    package static func of(_ bytes: [UInt8], count: Int) -> UInt32 {
+        var sum = WALChecksum()
+        sum.add(bytes, 0..<count)
+        return sum.value
+    }
 
     /// For each of eight positions what a byte there does to the checksum.
     private static let table: [UInt32] = {

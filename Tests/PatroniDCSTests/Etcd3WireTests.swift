@@ -16,7 +16,7 @@ import Testing
     let path = ClusterPath(ClusterID(namespace: "service", scope: "batman"))
 
     private func plain(_ object: JSONObject, _ key: String) -> String? {
-        object[key]?.string.flatMap(Base64.decodeText)
+        object[key]?.string.flatMap(Base64.decode).flatMap { String(validating: $0, as: UTF8.self) }
     }
 
     @Test func keysStandUnderTheNamespaceAndTheScope() {

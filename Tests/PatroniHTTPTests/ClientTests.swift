@@ -154,7 +154,7 @@ private func deadline(_ seconds: Double) -> Moment { SystemTime().now + .seconds
     ])
     func textsGoBothWays(plain: String, coded: String) {
         #expect(Base64.encode(plain) == coded)
-        #expect(Base64.decodeText(coded) == plain)
+        #expect(Base64.decode(coded) == Array(plain.utf8))
     }
 
     @Test(arguments: ["a", "ab=c", "Zm9\u{0}", "*"]) func garbageIsRefused(text: String) {

@@ -12,10 +12,11 @@ import Testing
 
 @Suite(.fewAtATime) struct LogicalSlotTests {
     @Test func `bytes are read from their digits`() {
-        #expect(LogicalSlotCopy.bytes(hexadecimal: "00ffA7") == [0, 255, 0xA7])
-        #expect(LogicalSlotCopy.bytes(hexadecimal: "0") == nil)
-        #expect(LogicalSlotCopy.bytes(hexadecimal: "0x") == nil)
-        #expect(LogicalSlotCopy.bytes(hexadecimal: "") == [])
+        func bytes(_ text: String) -> [UInt8]? { SQLRow(columns: ["state"], values: [text]).bytes("state") }
+        #expect(bytes("00ffA7") == [0, 255, 0xA7])
+        #expect(bytes("0") == nil)
+        #expect(bytes("0x") == nil)
+        #expect(bytes("") == [])
     }
 
     @Test func `a slot of the primary goes on where it was on a standby`() async throws {

@@ -98,7 +98,7 @@ import Testing
             var zombie: ProcessEntry?
             let deadline = soon()
             while zombie?.state != "Z", time.now < deadline {
-                zombie = (try? FileReading.text(file)).flatMap { Int32($0.trimmedSpaces) }.flatMap(ProcessTable.entry)
+                zombie = (try? FileReading.text(file)).flatMap { Int32($0.trimmed) }.flatMap(ProcessTable.entry)
                 await time.sleep(until: time.now + .milliseconds(20))
             }
             let pid = try #require(zombie.map(\.pid))

@@ -79,14 +79,7 @@ struct DashboardView {
             ("synchronous_mode", "off"), ("failsafe_mode", false),
         ]
         let missing = defaults.filter { own[$0.0] == nil }.map { Self.row($0.0, $0.1, from: "default") }
-        return Self.flat(own, below: "") + missing
-    }
-
-    private static func flat(_ values: JSONObject, below path: String) -> [JSON] {
-        values.pairs.flatMap { name, value -> [JSON] in
-            if let inner = value.object, !inner.isEmpty { return flat(inner, below: "\(path)\(name).") }
-            return [row(path + name, value, from: "cluster")]
-        }
+        return own.leaves.map { Self.row($0.path, $0.value, from: "cluster") } + missing
     }
 
     private static func row(_ name: String, _ value: JSON, from origin: String) -> JSON {

@@ -13,7 +13,7 @@ enum CopiedText {
     /// The place, counted in characters from 1, and the name of the first invisible one.
     static func invisible(in text: String) -> (column: Int, name: String)? {
         for (index, scalar) in text.unicodeScalars.enumerated() where unseen.contains(scalar) {
-            return (index + 1, "U+" + String(scalar.value, radix: 16, uppercase: true).leftPadded(to: 4))
+            return (index + 1, "U+" + scalar.value.padded(4, radix: 16, uppercase: true))
         }
         return nil
     }
@@ -41,11 +41,5 @@ enum CopiedText {
             opening.contains(last)
         else { return nil }
         return "\(what) stands in typographic quotes, which count as a part of it: YAML knows only \" and '"
-    }
-}
-
-extension String {
-    fileprivate func leftPadded(to width: Int) -> String {
-        String(repeating: "0", count: Swift.max(0, width - count)) + self
     }
 }

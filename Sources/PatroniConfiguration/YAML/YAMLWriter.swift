@@ -333,8 +333,7 @@ extension Unicode.Scalar {
         case 0x2029: return "\\P"
         default:
             let (letter, digits) = value <= 0xFF ? ("x", 2) : value <= 0xFFFF ? ("u", 4) : ("U", 8)
-            let hex = String(value, radix: 16, uppercase: true)
-            return "\\" + letter + String(repeating: "0", count: digits - hex.count) + hex
+            return "\\" + letter + value.padded(digits, radix: 16, uppercase: true)
         }
     }
 }

@@ -50,27 +50,18 @@ struct ExplainCommand: ControlCommand {
     private func ask(_ member: Member, _ session: ControlSession) async throws(ControlError) -> SettingExplanation? {
         let answer: HTTPAnswer
         do throws(HTTPFailure) {
-            answer = try await session.send(.get, "setting?name=\(escapedKey)", to: member, within: .seconds(10))
+            let name = key.urlEscaped(keepingSlashes: false)
+            answer = try await session.send(.get, "setting?name=\(name)", to: member, within: .seconds(10))
         } catch {
             session.terminal.complain("\(member.name) can't be asked: \(error)")
             return nil
         }
         if answer.status == 404 { throw .failed(answer.text) }
-        if let found = (try? JSON.parse(answer.body)).flatMap(SettingExplanation.init(json:)) { return found }
+        if let found = answer.json.flatMap(SettingExplanation.init(json:)) { return found }
         let why =
             answer.status == 401 ? "it wants a login (ctl.authentication)" : "it runs Patroni, or an older version"
         session.terminal.complain("\(member.name) can't be asked: \(why)")
         return nil
-    }
-
-    /// The name, escaped for a URL's query.
-    private var escapedKey: String {
-        key.unicodeScalars.map { scalar in
-            if scalar.isASCII, scalar.properties.isAlphabetic || "0123456789._-".unicodeScalars.contains(scalar) {
-                return String(scalar)
-            }
-            return String(scalar).utf8.map { "%" + String(Int($0) + 256, radix: 16).dropFirst() }.joined()
-        }.joined()
     }
 
     private static func json(_ answers: [(MemberName, SettingExplanation)]) -> JSON {

@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
+import PatroniPlatform
 
 struct LostCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -25,7 +26,7 @@ struct LostListCommand: ControlCommand {
         let view = try await session.cluster(try session.scope(clusterName), session.group(group))
         var report = LostReport(history: view.cluster.history?.rows ?? [])
         for member in view.members(.any) { report.add(await session.losses(of: member)) }
-        session.terminal.write(report.text(format, zone: LocalTime.offset))
+        session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
         if report.answers == 0 { throw .failed("no member could be asked") }
     }
 }
@@ -51,7 +52,7 @@ struct LostShowCommand: ControlCommand {
         for member in members {
             do throws(HTTPFailure) {
                 let answer = try await session.send(.get, "lost?changes", to: member, within: .seconds(60))
-                if let lost = (try? JSON.parse(answer.body))?["lost"]?.array {
+                if let lost = answer.json?["lost"]?.array {
                     found += lost.compactMap { LostChanges(json: $0) }
                     answers += 1
                 } else {
@@ -74,7 +75,7 @@ extension ControlSession {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "lost", to: member, within: .seconds(10))
             // Others take the path for a health check, and answer with their status.
-            guard let tails = (try? JSON.parse(answer.body))?["lost"]?.array else {
+            guard let tails = answer.json?["lost"]?.array else {
                 let isHealthCheck = answer.isSuccess || answer.status == 503
                 let why = isHealthCheck ? "it runs another program, or an older version" : "status \(answer.status)"
                 return .complaint("\(member.name) can't tell: \(why)")

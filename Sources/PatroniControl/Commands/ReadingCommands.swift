@@ -97,7 +97,7 @@ struct VersionCommand: ControlCommand {
     private func describe(_ member: Member, _ session: ControlSession) async -> String {
         do throws(HTTPFailure) {
             let answer = try await session.send(.get, "patroni", to: member, within: .seconds(10))
-            guard let page = try? JSON.parse(answer.body), page.object != nil else {
+            guard let page = answer.json, page.object != nil else {
                 return "failed to get version: the answer (status \(answer.status)) is no JSON object"
             }
             let server = page["server_version"]?.int.map { " PostgreSQL \(Self.postgres($0))" } ?? ""

@@ -103,7 +103,7 @@ private struct CopyUnderway {
             return .failed("\(failure["task"]?.string ?? "a task"): \(failure["why"]?.string ?? "no reason")")
         }
         let answer = try await session.demand(.get, "patroni", to: member)
-        let state = (try? JSON.parse(answer.body))?["state"]?.string ?? "unknown"
+        let state = answer.json?["state"]?.string ?? "unknown"
         switch MemberState(rawValue: state) {
         case .running: return .done
         case .creatingReplica, .starting, .restarting:
@@ -121,13 +121,13 @@ extension ControlSession {
     /// Size and time of a new copy; nil when the leader can't tell.
     fileprivate func copyCost(_ leader: Member) async -> String? {
         guard let answer = try? await send(.get, "writes", to: leader, within: .seconds(3)) else { return nil }
-        return WriteReport(json: try? JSON.parse(answer.body))?.dataSize.map(CopyAdvice.cost)
+        return WriteReport(json: answer.json)?.dataSize.map(CopyAdvice.cost)
     }
 
     /// The member's last failed task; nil when the member can't tell, as Patroni's can't.
     fileprivate func lastFailure(_ member: Member) async -> JSON? {
         guard let answer = try? await send(.get, "why", to: member, within: .seconds(5)), answer.isSuccess,
-            let failure = (try? JSON.parse(answer.body))?["last_failure"], !failure.isNull
+            let failure = answer.json?["last_failure"], !failure.isNull
         else { return nil }
         return failure
     }

@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
+import PatroniPlatform
 
 struct WhyCommand: ControlCommand {
     static let configuration = CommandConfiguration(
@@ -40,7 +41,7 @@ struct WhyCommand: ControlCommand {
         }
         if memberName == nil { report.headline = Assessment(picture.facts).headline(at: session.now) }
         report.isStoreSilent = picture.storeTrouble != nil
-        session.show(report.text(zone: LocalTime.offset), report.json, format)
+        session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
         if report.answers.allSatisfy({ $0.page == nil }) { throw .failed("no member could be asked") }
     }
 }
@@ -50,7 +51,7 @@ extension ControlSession {
     func why(_ member: Member) async -> WhyReport.Answer {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "why", to: member, within: .seconds(5))
-            let page = try? JSON.parse(answer.body)
+            let page = answer.json
             guard page?["recent"] != nil else { return WhyReport.Answer(member.name, .keepsNoRecord) }
             return WhyReport.Answer(member.name, .page(page ?? .null))
         } catch {

@@ -20,9 +20,8 @@ enum ConfigurationEdit {
 
     /// Names of PostgreSQL's parameters may hold dots: below `postgresql.parameters` the rest is one name.
     private static func path(_ text: String) -> [String] {
-        var blanks = Substring(text).drop { $0 == " " }
-        while blanks.hasSuffix(" ") { blanks.removeLast() }
-        let parts = blanks.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
+        let bare = text.drop { $0 == " " }.dropLast { $0 == " " }
+        let parts = bare.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
         guard parts.count > 2, parts[0] == "postgresql", parts[1] == "parameters" else { return parts }
         return [parts[0], parts[1], parts[2...].joined(separator: ".")]
     }

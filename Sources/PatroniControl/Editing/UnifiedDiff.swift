@@ -1,5 +1,7 @@
 // The difference of two texts, as `diff -u` shows it (CTL-114).
 
+import PatroniCore
+
 /// Finds the longest run of lines that both texts have, then looks left and right of it, as Python's difflib does.
 struct UnifiedDiff {
     private let old: [String]
@@ -13,9 +15,7 @@ struct UnifiedDiff {
     }
 
     private static func lines(_ text: String) -> [String] {
-        var text = Substring(text)
-        while text.hasSuffix("\n") { text.removeLast() }
-        return text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+        text.dropLast { $0 == "\n" }.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
     }
 
     private struct Run {
@@ -92,12 +92,8 @@ struct UnifiedDiff {
                 group.append(piece)
                 continue
             }
-            let head = Piece(
-                isEqual: true, old: piece.old.prefix(context).rangeOfIndices,
-                new: piece.new.prefix(context).rangeOfIndices)
-            let tail = Piece(
-                isEqual: true, old: piece.old.suffix(context).rangeOfIndices,
-                new: piece.new.suffix(context).rangeOfIndices)
+            let head = Piece(isEqual: true, old: piece.old.prefix(context), new: piece.new.prefix(context))
+            let tail = Piece(isEqual: true, old: piece.old.suffix(context), new: piece.new.suffix(context))
             if index == 0 {
                 group = [tail]
             } else if index == all.count - 1 {
@@ -142,12 +138,4 @@ struct UnifiedDiff {
         default: "\(range.lowerBound + 1),\(range.count)"
         }
     }
-}
-
-extension Slice<Range<Int>> {
-    fileprivate var rangeOfIndices: Range<Int> { startIndex..<endIndex }
-}
-
-extension Range<Int> {
-    fileprivate var rangeOfIndices: Range<Int> { self }
 }

@@ -36,7 +36,7 @@ extension ControlSession {
 
     private func report(of member: Member) async -> MemberReport? {
         guard let answer = try? await send(.get, "patroni", to: member, within: .seconds(3)),
-            let page = try? JSON.parse(answer.body)
+            let page = answer.json
         else { return nil }
         return MemberReport(statusPage: page)
     }

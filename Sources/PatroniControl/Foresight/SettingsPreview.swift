@@ -40,16 +40,8 @@ struct SettingsPreview {
         }
     }
 
-    private static func leaves(_ table: JSONObject, at prefix: String = "") -> [String: JSON] {
-        var found: [String: JSON] = [:]
-        for (key, value) in table.pairs {
-            if let inner = value.object, !inner.isEmpty {
-                found.merge(leaves(inner, at: "\(prefix)\(key).")) { $1 }
-            } else {
-                found[prefix + key] = value
-            }
-        }
-        return found
+    private static func leaves(_ table: JSONObject) -> [String: JSON] {
+        Dictionary(table.leaves.map { ($0.path, $0.value) }) { $1 }
     }
 
     /// Only parameters that must be equal on all members; for others `patronictl list` shows a pending restart afterwards.

@@ -88,10 +88,10 @@ struct QueryCommand: ControlCommand {
                     return (.rows(try connection.run(statements)), complaints)
                 } catch {
                     switch error {
-                    case .noConnection(let says): complaints.append("\(endpoint): \(says.trimmedEnd)")
+                    case .noConnection(let says): complaints.append("\(endpoint): \(says.dropLast(while: \.isNewline))")
                     case .refused(let code, let says):
-                        let line = code.isEmpty ? says.split(separator: "\n").joined(separator: " ") : code
-                        complaints.append(says.trimmedEnd)
+                        let line = code.isEmpty ? error.text : code
+                        complaints.append(String(says.dropLast(while: \.isNewline)))
                         return (.nothing("ERROR, SQLSTATE: \(line)"), complaints)
                     }
                 }
@@ -133,14 +133,5 @@ extension RoleChoice {
         if self == .any || self == .leader { return true }
         let isStandby = try connection.run("SELECT pg_catalog.pg_is_in_recovery()").rows.first == [.bool(true)]
         return isStandby == (self != .primary)
-    }
-}
-
-extension String {
-    /// libpq ends its messages with a line break.
-    fileprivate var trimmedEnd: String {
-        var text = self[...]
-        while text.last?.isNewline == true { text.removeLast() }
-        return String(text)
     }
 }

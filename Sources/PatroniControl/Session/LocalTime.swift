@@ -2,19 +2,13 @@
 
 import Glibc
 import PatroniCore
+import PatroniPlatform
 
 enum LocalTime {
-    /// Seconds east of UTC at that moment, in this machine's time zone.
-    static func offset(at time: WallTime) -> Int {
-        var seconds = time_t(time.secondsSince1970)
-        var parts = tm()
-        localtime_r(&seconds, &parts)
-        return parts.tm_gmtoff
-    }
 
     /// `2026-11-21 05:00:00`, with `digits` digits of the second's fraction.
     static func stamp(_ time: WallTime, digits: Int = 0) -> String {
-        let parts = time.parts(offset: offset(at: time))
+        let parts = time.parts(offset: LocalTimeZone.offset(at: time))
         let day = "\(parts.year.padded(4))-\(parts.month.padded(2))-\(parts.day.padded(2))"
         let clock = "\(parts.hour.padded(2)):\(parts.minute.padded(2)):\(parts.second.padded(2))"
         return digits == 0 ? "\(day) \(clock)" : "\(day) \(clock).\(parts.microsecond.padded(6).prefix(digits))"
@@ -33,7 +27,7 @@ enum LocalTime {
     /// time without a day is today's.
     static func schedule(_ text: String?, now: WallTime) throws(ControlError) -> ScheduledTime? {
         guard let text, !text.isEmpty, text != "now" else { return nil }
-        let today = now.parts(offset: offset(at: now))
+        let today = now.parts(offset: LocalTimeZone.offset(at: now))
         if let found = TimeText(text, today: today) {
             if found.hasZone { return ScheduledTime(WallTime(found.parts), offset: found.parts.offset) }
             return here(found.parts).schedule

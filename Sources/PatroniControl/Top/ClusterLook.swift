@@ -77,7 +77,7 @@ struct ClusterLook {
         if urls == nil, let answer = try? await session.send(.get, "failsafe", to: own, within: .seconds(3)),
             answer.isSuccess
         {
-            urls = (try? JSON.parse(answer.body))?.object
+            urls = answer.json?.object
         }
         guard let others = urls, !others.isEmpty else { return }
         picture.view.cluster.members = others.pairs.map { name, url in
@@ -98,7 +98,7 @@ struct ClusterLook {
         var answer = MemberAnswer(status: .silent(""), why: known?.why, clockAhead: known?.clockAhead ?? .zero)
         do throws(HTTPFailure) {
             let page = try await session.send(.get, "patroni", to: member, within: .seconds(3))
-            guard let json = try? JSON.parse(page.body), json.object != nil else {
+            guard let json = page.json, json.object != nil else {
                 answer.status = .silent("its answer is no JSON object")
                 return (answer, nil)
             }
@@ -115,7 +115,7 @@ struct ClusterLook {
         if leads || answer.takesWrites,
             let writes = try? await session.send(.get, "writes", to: member, within: .seconds(6))
         {
-            answer.writes = WriteReport(json: try? JSON.parse(writes.body))
+            answer.writes = WriteReport(json: writes.json)
         }
         return (answer, account)
     }

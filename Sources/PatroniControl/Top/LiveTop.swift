@@ -140,8 +140,10 @@ final class QuietTerminal: Terminal {
 
     var isScreen: Bool { false }
 
+    /// Without empty lines at both ends.
     var lines: [String] {
-        state.withLock { $0.text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init) }.trimmed
+        let all = state.withLock { $0.text }.split(separator: "\n", omittingEmptySubsequences: false)
+        return all.drop(while: \.isEmpty).dropLast(while: \.isEmpty).map(String.init)
     }
 
     func write(_ text: String) { state.withLock { $0.text += text } }
@@ -157,15 +159,5 @@ final class QuietTerminal: Terminal {
                     ..<(state.text.lastIndex(of: "\n").map { state.text.index(after: $0) } ?? state.text.startIndex)])
             return state.answers.isEmpty ? "" : state.answers.removeFirst()
         }
-    }
-}
-
-extension [String] {
-    /// Without empty lines at both ends.
-    fileprivate var trimmed: [String] {
-        var lines = self[...]
-        while lines.first?.isEmpty == true { lines.removeFirst() }
-        while lines.last?.isEmpty == true { lines.removeLast() }
-        return Array(lines)
     }
 }

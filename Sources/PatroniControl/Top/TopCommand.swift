@@ -24,14 +24,6 @@ struct TopCommand: ControlCommand {
         try await watch.readStore()
         await watch.askMembers()
         let screen = TopScreen(TopModel(watch.picture), now: session.now, width: 120, height: nil)
-        for line in screen.lines { session.terminal.echo(line.text.trimmedEnd) }
-    }
-}
-
-extension String {
-    fileprivate var trimmedEnd: String {
-        var text = self[...]
-        while text.last == " " { text.removeLast() }
-        return String(text)
+        for line in screen.lines { session.terminal.echo(String(line.text.dropLast { $0 == " " })) }
     }
 }

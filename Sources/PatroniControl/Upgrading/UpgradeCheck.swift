@@ -73,7 +73,7 @@ struct UpgradeCheck {
             if answer.status == 501 || answer.status == 404 {
                 return obstacle("its program knows no upgrades: install this version of patroni there first")
             }
-            guard answer.isSuccess, let report = (try? JSON.parse(answer.body)).flatMap(UpgradeReport.init(json:))
+            guard answer.isSuccess, let report = answer.json.flatMap(UpgradeReport.init(json:))
             else {
                 return obstacle("it answers \(answer.status): \(answer.text.prefix(200))")
             }
@@ -87,15 +87,11 @@ struct UpgradeCheck {
         for (name, report) in [("cluster", cluster)] + members.map({ ($0.name.text, $0.report) }) {
             for finding in report.findings {
                 let mark = finding.weight == .obstacle ? "NO" : finding.weight.rawValue
-                lines.append("\(name)  \(mark.padding(6)) \(finding.text)")
+                lines.append("\(name)  \(mark.padded(max(6, mark.count))) \(finding.text)")
             }
         }
         if !isPossible { return lines + ["", "The upgrade can't begin: see what is marked NO. Nothing has changed."] }
         let away = pause.map { "about \($0.wholeSeconds) s" } ?? "some seconds"
         return lines + ["", "The upgrade to PostgreSQL \(version) can begin. Writes will be away for \(away)."]
     }
-}
-
-extension String {
-    fileprivate func padding(_ width: Int) -> String { self + String(repeating: " ", count: max(0, width - count)) }
 }

@@ -22,9 +22,7 @@ extension Assessment {
     /// The reason without the advice, and the advice with its cost. Nil: something else than a new copy may help.
     func copyAdvice(for name: MemberName, in reason: Substring) -> (why: String, cure: String)? {
         guard let mark = reason.firstRange(of: CopyAdvice.mark) else { return nil }
-        var why = String(reason[..<mark.lowerBound])
-        while why.last == " " { why.removeLast() }
-        why += reason[mark.upperBound...]
+        let why = String(reason[..<mark.lowerBound].dropLast { $0 == " " } + reason[mark.upperBound...])
         let cost = copyCost.map { ": \($0)" } ?? ""
         return (why, "Copy its data anew\(key("i", "reinit \(facts.scope) \(name)"))\(cost).")
     }

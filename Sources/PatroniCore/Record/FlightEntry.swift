@@ -95,8 +95,7 @@ extension FlightEntry {
         for byte in text.utf8 {
             remainder = remainder >> 8 ^ table[Int((remainder ^ UInt32(byte)) & 0xFF)]
         }
-        let digits = String(~remainder, radix: 16)
-        return String(repeating: "0", count: 8 - digits.count) + digits
+        return (~remainder).padded(8, radix: 16)
     }
 
     private static let table: [UInt32] = (0..<256).map { index in

@@ -45,9 +45,7 @@ extension JSON {
             case 0x0D: out += "\\r"
             case 0x09: out += "\\t"
             case 0x20..<0x7F: out.unicodeScalars.append(Unicode.Scalar(UInt8(unit)))
-            default:
-                let hex = String(unit, radix: 16)
-                out += "\\u" + String(repeating: "0", count: 4 - hex.count) + hex
+            default: out += "\\u" + unit.padded(4, radix: 16)
             }
         }
         out += "\""

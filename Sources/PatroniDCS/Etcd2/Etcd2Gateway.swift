@@ -77,7 +77,7 @@ actor Etcd2Gateway: EtcdClient {
         do throws(HTTPFailure) { answer = try await http.send(request(call, host), by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
-        let json = (try? JSON.parse(answer.body)) ?? .null
+        let json = answer.json ?? .null
         let index = answer.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
         let result = Etcd2Answer(status: answer.status, json: json, index: index)
         let told = "etcd \(host): status \(answer.status) \(answer.text.prefix(100).split(separator: "\n").first ?? "")"

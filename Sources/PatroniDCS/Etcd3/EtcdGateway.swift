@@ -153,7 +153,7 @@ actor EtcdGateway: EtcdClient {
         do throws(HTTPFailure) { answer = try await http.send(request, by: deadline) } catch {
             throw RequestFailure(Self.name, error)
         }
-        let json = try? JSON.parse(answer.body)
+        let json = answer.json
         if let json, answer.status == 200, json["error"] == nil { return .success(json) }
         if let refusal = json.flatMap(EtcdRefusal.init) {
             if let problem = refusal.problem(host) { throw problem }
@@ -174,7 +174,7 @@ actor EtcdGateway: EtcdClient {
         } catch {
             throw .notDone(StoreFailure(.unreachable, "etcd3 \(error)"))
         }
-        let json = try? JSON.parse(answer.body)
+        let json = answer.json
         // The cluster's version counts, which is its oldest server's. It is "not_decided" in the first moments.
         if let text = json?["etcdcluster"]?.string ?? json?["etcdserver"]?.string,
             let prefix = Self.prefix(forVersion: text)

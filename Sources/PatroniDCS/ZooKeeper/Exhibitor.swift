@@ -46,7 +46,7 @@ actor Exhibitor {
         for host in hosts {
             let url = "http://\(Endpoint(host: host, port: settings.port))/exhibitor/v1/cluster/list"
             guard let answer = try? await http.send(HTTPRequest(.get, url), by: time.now + Self.patience),
-                let json = try? JSON.parse(answer.body), let port = json["port"]?.int,
+                let json = answer.json, let port = json["port"]?.int,
                 let names = json["servers"]?.array?.compactMap(\.string), !names.isEmpty
             else { continue }
             known = names.sorted().map { Endpoint(host: $0, port: Int(port)) }

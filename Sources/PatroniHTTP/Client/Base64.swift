@@ -52,8 +52,4 @@ package enum Base64 {
         return held == 6 ? nil : out
     }
 
-    /// Nil when the text is no base64 or what it holds is no UTF-8.
-    package static func decodeText(_ text: String) -> String? {
-        decode(text).flatMap { String(validating: $0, as: UTF8.self) }
-    }
 }

@@ -1,5 +1,7 @@
 // The client's messages: requests, answers and failures.
 
+import PatroniCore
+
 /// One HTTP request.
 package struct HTTPRequest: Sendable {
     package enum Method: String, Sendable {
@@ -47,6 +49,9 @@ package struct HTTPAnswer: Sendable {
 
     /// The body as text; bytes that are no UTF-8 are replaced.
     package var text: String { String(decoding: body, as: UTF8.self) }
+    /// Nil when the body is no JSON.
+    package var json: JSON? { try? JSON.parse(body) }
+
     package var isSuccess: Bool { (200..<300).contains(status) }
 
     package func header(_ name: String) -> String? {

@@ -44,8 +44,7 @@ struct RequestAddress: Sendable {
             if isPrintable(byte) {
                 out.unicodeScalars.append(Unicode.Scalar(byte))
             } else {
-                let digits = String(byte, radix: 16, uppercase: true)
-                out += digits.count == 1 ? "%0\(digits)" : "%\(digits)"
+                out += "%" + byte.padded(2, radix: 16, uppercase: true)
             }
         }
         return out

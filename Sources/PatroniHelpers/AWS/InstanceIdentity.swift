@@ -36,7 +36,7 @@ struct InstanceIdentity: Equatable {
                 HTTPRequest(.get, base + "/latest/dynamic/instance-identity/document", headers: headers),
                 by: time.now + patience)
             await http.shutdown()
-            let document = try? JSON.parse(answer.body)
+            let document = answer.json
             guard answer.isSuccess, let id = document?["instanceId"]?.string, let region = document?["region"]?.string
             else {
                 throw .broken("status \(answer.status)")

@@ -22,7 +22,7 @@ struct BackupAPI: Sendable {
     func readiness() async -> Readiness {
         do throws(HTTPFailure) {
             let answer = try await http.send(HTTPRequest(.get, url("status")), by: time.now + .seconds(30))
-            return (try? JSON.parse(answer.body)) == "OK" ? .ready : .notReady(Self.shown(answer))
+            return answer.json == "OK" ? .ready : .notReady(Self.shown(answer))
         } catch { return .unreachable("\(error)") }
     }
 
@@ -76,7 +76,7 @@ struct BackupAPI: Sendable {
             if attempt > 1 { await time.sleep(until: time.now + pause) }
             do throws(HTTPFailure) {
                 let answer = try await http.send(request, by: time.now + .seconds(60))
-                if let value = (try? JSON.parse(answer.body)).flatMap(read) { return value }
+                if let value = answer.json.flatMap(read) { return value }
                 complaint = "\(request.url) answered \(Self.shown(answer))"
             } catch {
                 complaint = "\(error)"

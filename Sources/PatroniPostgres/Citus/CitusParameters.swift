@@ -6,7 +6,7 @@ extension Parameters {
     /// `localHost`: where the agent reaches this server; nil: at libpq's default.
     func suitingCitus(localHost: String?) -> Parameters {
         var result = self
-        let libraries = (self["shared_preload_libraries"] ?? "").split(separator: ",").map { String($0).trimmedSpaces }
+        let libraries = (self["shared_preload_libraries"] ?? "").split(separator: ",").map(\.trimmed)
         // Citus insists on being the first library.
         result["shared_preload_libraries"] =
             (["citus"] + libraries.filter { !$0.isEmpty && $0 != "citus" }).joined(separator: ",")

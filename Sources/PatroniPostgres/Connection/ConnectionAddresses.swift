@@ -73,13 +73,13 @@ extension PostgresSettings {
             if !usesUnixSocket { connection["host"] = localTCPHost }
             return connection
         }
-        let first = directories.split(separator: ",").map { String($0).trimmedSpaces }.first { $0.hasPrefix("/") }
+        let first = directories.split(separator: ",").map(\.trimmed).first { $0.hasPrefix("/") }
         connection["host"] = first ?? localTCPHost
         return connection
     }
 
     private var localTCPHost: String {
-        let addresses = listenAddresses.split(separator: ",").map { String($0).trimmedSpaces }
+        let addresses = listenAddresses.split(separator: ",").map(\.trimmed)
         let local: Set = ["*", "localhost", "0.0.0.0", "127.0.0.1"]
         if addresses.contains(where: { local.contains($0.lowercased()) }) { return "localhost" }
         return addresses.first ?? "localhost"

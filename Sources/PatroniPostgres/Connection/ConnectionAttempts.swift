@@ -29,7 +29,7 @@ extension ConnectionString {
     }
 
     private func parts(_ keyword: String) -> [String]? {
-        parameters[keyword]?.split(separator: ",", omittingEmptySubsequences: false).map { String($0).trimmedSpaces }
+        parameters[keyword]?.split(separator: ",", omittingEmptySubsequences: false).map(\.trimmed)
     }
 
     private func byAddress(_ host: String) -> [ConnectionString] {

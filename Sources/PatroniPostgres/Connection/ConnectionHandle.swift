@@ -55,7 +55,7 @@ final class LibpqHandle {
     /// The last message in one line.
     var message: String {
         let text = PQerrorMessage(pg).map { String(cString: $0) } ?? ""
-        let lines = text.split(whereSeparator: \.isNewline).map { String($0).trimmedSpaces }
+        let lines = text.split(whereSeparator: \.isNewline).map(\.trimmed)
         return lines.isEmpty ? "no reason given" : lines.joined(separator: "; ")
     }
 

@@ -18,6 +18,17 @@ package struct SQLRow: Sendable, Hashable {
     package func lsn(_ name: String) -> LSN? { self[name].flatMap { LSN($0) } }
     package func bool(_ name: String) -> Bool { self[name] == "t" }
 
+    /// Reads a column made by `encode(…, 'hex')`; nil when it holds something else.
+    func bytes(_ name: String) -> [UInt8]? {
+        guard let digits = self[name]?.map(\.hexDigitValue), digits.count.isMultiple(of: 2) else { return nil }
+        var bytes: [UInt8] = []
+        for index in stride(from: 0, to: digits.count, by: 2) {
+            guard let high = digits[index], let low = digits[index + 1] else { return nil }
+            bytes.append(UInt8(high << 4 | low))
+        }
+        return bytes
+    }
+
     /// Reads a column made by ``epoch(_:)``.
     package func time(_ name: String) -> WallTime? { int(name).map { WallTime(microseconds: $0) } }
 

@@ -16,7 +16,7 @@ extension ConnectionString {
         guard let options = PQconninfoParse(text, &complaint) else {
             defer { PQfreemem(complaint) }
             throw ConnectionStringError(
-                description: complaint.map { String(cString: $0).trimmedSpaces } ?? "no memory")
+                description: complaint.map { String(cString: $0).trimmed } ?? "no memory")
         }
         defer { PQconninfoFree(options) }
         var next = options

@@ -56,7 +56,7 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
             rest = rest.drop { $0.properties.isWhitespace }
             if rest.isEmpty { return }
             guard let equals = rest.firstIndex(of: "=") else { return nil }
-            let name = String(Substring(rest[..<equals])).trimmedSpaces
+            let name = String(Substring(rest[..<equals])).trimmed
             guard !name.isEmpty, !name.contains(where: \.isWhitespace) else { return nil }
             rest = rest[rest.index(after: equals)...].drop { $0.properties.isWhitespace }
             guard let value = Self.readValue(&rest) else { return nil }
@@ -85,10 +85,7 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
     }
 }
 
-extension String {
-    var trimmedSpaces: String {
-        guard let first = firstIndex(where: { !$0.isWhitespace }), let last = lastIndex(where: { !$0.isWhitespace })
-        else { return "" }
-        return String(self[first...last])
-    }
+extension StringProtocol {
+    /// Without white space at both ends.
+    var trimmed: String { String(drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)) }
 }

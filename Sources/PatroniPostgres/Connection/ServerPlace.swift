@@ -54,7 +54,7 @@ extension PostmasterFile {
             if wanted.connectAddress.port == wanted.port { place.connectAddress.port = port }
             if let socketDirectory { place.socketDirectories = socketDirectory }
         }
-        let addresses = wanted.listenAddresses.split(separator: ",").map { String($0).trimmedSpaces }
+        let addresses = wanted.listenAddresses.split(separator: ",").map(\.trimmed)
         if let listenAddress, !addresses.contains(listenAddress) { place.listenAddresses = listenAddress }
         return place == wanted ? nil : place
     }

@@ -30,7 +30,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
     /// libpq takes blanks and brackets for a part of the name.
     private static func list(_ text: String) -> String {
         text.split(separator: ",").map { item in
-            let item = String(item).trimmedSpaces
+            let item = item.trimmed
             return item.hasPrefix("[") && item.hasSuffix("]") ? String(item.dropFirst().dropLast()) : item
         }
         .joined(separator: ",")

@@ -50,6 +50,6 @@ struct WALRecord: Sendable, Hashable {
         self.manager = manager
         self.position = position
         self.previous = previous
-        description = String(line[text.upperBound...]).trimmedSpaces
+        description = line[text.upperBound...].trimmed
     }
 }

@@ -93,7 +93,7 @@ package struct ControlDataReader: Sendable {
         return result.output.split(whereSeparator: \.isNewline).compactMap { line -> (String, String)? in
             let parts = line.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2 else { return nil }
-            return (String(parts[0]), String(parts[1]).trimmedSpaces)
+            return (String(parts[0]), parts[1].trimmed)
         }
     }
 
@@ -172,6 +172,6 @@ package enum DataDirectoryVersion {
     package static func read(_ dataDirectory: String) -> Int? {
         guard let text = try? FileReading.text(dataDirectory + "/PG_VERSION", limit: 64) else { return nil }
         // Before 10 two numbers made a major version, as in 9.6.
-        return Int(text.trimmedSpaces.prefix { $0 != "." })
+        return Int(text.trimmed.prefix { $0 != "." })
     }
 }

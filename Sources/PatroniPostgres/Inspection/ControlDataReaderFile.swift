@@ -1,6 +1,7 @@
 // The layout of global/pg_control, little-endian 64-bit, as PostgreSQL 13 to 19 write it.
 
 import PatroniCore
+import PatroniWAL
 
 /// Reads the file's bytes.
 enum ControlFile {
@@ -46,7 +47,7 @@ enum ControlFile {
         let version = UInt32(truncatingIfNeeded: number(bytes, Offset.version, 4))
         guard let layout = layouts[version] else { return .failure(.unknownVersion(version)) }
         guard bytes.count >= layout.checksum + 4 else { return .failure(.malformed) }
-        guard UInt64(CRC32C.of(bytes[..<layout.checksum])) == number(bytes, layout.checksum, 4) else {
+        guard UInt64(WALChecksum.of(bytes, count: layout.checksum)) == number(bytes, layout.checksum, 4) else {
             return .failure(.wrongChecksum)
         }
         let state = Int(number(bytes, Offset.state, 4))
@@ -65,16 +66,5 @@ enum ControlFile {
 
     private static func number(_ bytes: [UInt8], _ offset: Int, _ count: Int) -> UInt64 {
         bytes[offset..<offset + count].reversed().reduce(0) { $0 << 8 | UInt64($1) }
-    }
-}
-
-/// The checksum of pg_control (Castagnoli's polynomial, reflected).
-enum CRC32C {
-    private static let table: [UInt32] = (0..<256).map { index in
-        (0..<8).reduce(UInt32(index)) { value, _ in value & 1 == 1 ? value >> 1 ^ 0x82F6_3B78 : value >> 1 }
-    }
-
-    static func of(_ bytes: some Sequence<UInt8>) -> UInt32 {
-        ~bytes.reduce(~UInt32(0)) { $0 >> 8 ^ table[Int(UInt8(truncatingIfNeeded: $0) ^ $1)] }
     }
 }

@@ -66,12 +66,3 @@ enum ParameterNumber {
         Int64(exactly: value).map { String($0) } ?? String(value)
     }
 }
-
-extension StringProtocol {
-    /// Without white space at both ends.
-    var trimmed: String {
-        let start = drop { $0.isWhitespace }
-        let count = start.reversed().drop { $0.isWhitespace }.count
-        return String(start.prefix(count))
-    }
-}

@@ -25,7 +25,7 @@ struct PostmasterFile: Sendable, Hashable {
     var status: Status?
 
     init?(_ text: String) {
-        let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map { String($0).trimmedSpaces }
+        let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(\.trimmed)
         guard let first = lines.first, let pid = Int32(first), pid != 0 else { return nil }
         func line(_ number: Int) -> String? { lines.indices.contains(number) ? lines[number] : nil }
         self.pid = pid

@@ -6,7 +6,7 @@ import PatroniPlatform
 enum HistoryFile {
     /// Where one timeline's file lies.
     static func path(of timeline: Timeline, in wal: String) -> String {
-        wal + "/" + UInt64(timeline.rawValue).inFileName + ".history"
+        wal + "/" + timeline.rawValue.inFileName + ".history"
     }
 
     /// The timelines before this one, and the path of the file that says so; nil when there is no file. Blocking.
@@ -46,10 +46,7 @@ enum HistoryFile {
     }
 }
 
-extension UInt64 {
+extension BinaryInteger {
     /// A number as it stands in the names of WAL files: `0000000A`.
-    var inFileName: String {
-        let digits = String(self, radix: 16, uppercase: true)
-        return String(repeating: "0", count: Swift.max(0, 8 - digits.count)) + digits
-    }
+    var inFileName: String { padded(8, radix: 16, uppercase: true) }
 }

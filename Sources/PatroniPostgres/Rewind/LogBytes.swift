@@ -27,7 +27,7 @@ struct LogPiece: Sendable, Hashable {
     func file(_ timeline: Timeline, segment: UInt64) -> String {
         let number = start.rawValue / segment
         let perName = 0x1_0000_0000 / segment
-        return UInt64(timeline.rawValue).inFileName + (number / perName).inFileName + (number % perName).inFileName
+        return timeline.rawValue.inFileName + (number / perName).inFileName + (number % perName).inFileName
     }
 
     func offset(segment: UInt64) -> Int { Int(start.rawValue % segment) }
@@ -59,7 +59,7 @@ struct LogBytes {
                     own.contains(where: { $0 != 0 }),
                     let other = try await other(piece, [part.timeline] + theirs, UInt64(size), by: deadline)
                 else { continue }
-                if Self.hex(own) != other { return .different(at: piece.start) }
+                if own != other { return .different(at: piece.start) }
                 answer = .equal
             }
             return answer
@@ -79,10 +79,10 @@ struct LogBytes {
         return nil
     }
 
-    /// The leader's bytes as hexadecimal digits; nil when no file has all of them.
+    /// The leader's bytes; nil when no file has all of them.
     private func other(
         _ piece: LogPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
-    ) async throws(SQLError) -> String? {
+    ) async throws(SQLError) -> [UInt8]? {
         for timeline in timelines {
             let rows = try await leader.query(
                 Self.bytes,
@@ -90,16 +90,9 @@ struct LogBytes {
                     "pg_wal/" + piece.file(timeline, segment: segment), "\(piece.offset(segment: segment))",
                     "\(piece.count)",
                 ], by: deadline)
-            if let found = rows.first?["bytes"], found.utf8.count == 2 * piece.count { return found }
+            if let found = rows.first?.bytes("bytes"), found.count == piece.count { return found }
         }
         return nil
     }
 
-    private static func hex(_ bytes: [UInt8]) -> String {
-        let digits = Array("0123456789abcdef".utf8)
-        var text: [UInt8] = []
-        text.reserveCapacity(2 * bytes.count)
-        for byte in bytes { text += [digits[Int(byte >> 4)], digits[Int(byte & 15)]] }
-        return String(decoding: text, as: UTF8.self)
-    }
 }

@@ -20,7 +20,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
 
     private static let query = """
         SELECT slot_name, database, plugin,
-         pg_catalog.encode(pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state'), 'hex')
+         pg_catalog.encode(pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state'), 'hex') AS state
          FROM pg_catalog.pg_replication_slots
          WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name = ANY($1::name[])
         """
@@ -33,7 +33,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
         let rows = try await ask(leader, query, about: names, server, by: deadline, time)
         return LogicalSlotCopy(
             slots: rows.compactMap { row in
-                guard let name = row[0], let database = row[1], let plugin = row[2], let state = row[3].flatMap(bytes)
+                guard let name = row[0], let database = row[1], let plugin = row[2], let state = row.bytes("state")
                 else { return nil }
                 return Slot(name: name, database: database, plugin: plugin, state: state)
             })
@@ -67,17 +67,6 @@ struct LogicalSlotCopy: Sendable, Hashable {
         return try await connection.query(query, ["{" + names.joined(separator: ",") + "}"], by: deadline)
     }
 
-    static func bytes(hexadecimal text: String) -> [UInt8]? {
-        let digits = text.utf8.map { UInt8(hexadecimalDigit: $0) }
-        guard digits.count.isMultiple(of: 2) else { return nil }
-        var bytes: [UInt8] = []
-        for index in stride(from: 0, to: digits.count, by: 2) {
-            guard let high = digits[index], let low = digits[index + 1] else { return nil }
-            bytes.append(high << 4 | low)
-        }
-        return bytes
-    }
-
     /// Puts the slots into the data directory of a stopped server. Blocking.
     func write(dataDirectory: String) throws(FileError) {
         for slot in slots {
@@ -90,22 +79,9 @@ struct LogicalSlotCopy: Sendable, Hashable {
             try DurableFile.move(temporary, to: place)
         }
     }
-}
 
-extension LogicalSlotCopy {
     /// Removes the slots again. Blocking.
     func remove(dataDirectory: String) {
         for slot in slots { try? FileTree.remove("\(dataDirectory)/pg_replslot/\(slot.name)") }
-    }
-}
-
-extension UInt8 {
-    fileprivate init?(hexadecimalDigit digit: UInt8) {
-        switch digit {
-        case 0x30...0x39: self = digit - 0x30
-        case 0x61...0x66: self = digit - 0x61 + 10
-        case 0x41...0x46: self = digit - 0x41 + 10
-        default: return nil
-        }
     }
 }

@@ -43,7 +43,7 @@ struct PgUpgrade: Sendable {
     /// What pg_upgrade says behind its last "ok", in one line, with the names that it has put into files.
     static func complaint(_ result: ProgramResult, _ details: [String]) -> String {
         let lines = (result.output + "\n" + result.errorOutput).split(whereSeparator: \.isNewline)
-            .map { String($0).trimmedSpaces }
+            .map(\.trimmed)
         let last = lines.lastIndex { $0.hasSuffix(" ok") } ?? -1
         let words = lines[(last + 1)...].filter {
             !$0.isEmpty && !$0.hasPrefix("/") && $0 != "Failure, exiting" && $0 != "fatal"
@@ -61,7 +61,7 @@ struct PgUpgrade: Sendable {
             guard let run = runs.last, let names = try? FileReading.names(in: "\(root)/\(run)") else { return [] }
             return names.filter { $0.hasSuffix(".txt") }.sorted().compactMap { name in
                 (try? FileReading.text("\(root)/\(run)/\(name)")).map { text in
-                    text.split(whereSeparator: \.isNewline).prefix(5).map { String($0).trimmedSpaces }
+                    text.split(whereSeparator: \.isNewline).prefix(5).map(\.trimmed)
                         .joined(separator: ", ")
                 }
             }
