@@ -11,7 +11,7 @@ package enum DurableFile {
         do throws(FileError) {
             defer { close(fd) }
             guard fchmod(fd, mode) == 0 else { throw FileError("set the mode of", temporary, .last) }
-            try append(Array(contents), to: fd, temporary)
+            try append(ArraySlice(contents), to: fd, temporary)
             guard fsync(fd) == 0 else { throw FileError("flush", temporary, .last) }
         } catch {
             unlink(temporary)
@@ -60,6 +60,13 @@ package enum DurableFile {
         path.lastIndex(of: "/").map { String(path[path.index(after: $0)...]) } ?? path
     }
 
+    /// A path beside a directory: its own with `suffix`, also where it is written with a slash at the end.
+    package static func sibling(of directory: String, suffix: String) -> String {
+        var bare = Substring(directory)
+        while bare.count > 1, bare.hasSuffix("/") { bare.removeLast() }
+        return bare + suffix
+    }
+
     private static func create(beside path: String) throws(FileError) -> (path: String, fd: Int32) {
         var template = Array((path + ".XXXXXX").utf8CString)
         let fd = mkstemp(&template)
@@ -68,15 +75,13 @@ package enum DurableFile {
         return (String(cString: template), fd)
     }
 
-    private static func append(_ bytes: [UInt8], to fd: Int32, _ path: String) throws(FileError) {
-        var written = 0
-        while written < bytes.count {
-            let count = bytes[written...].withUnsafeBytes { Glibc.write(fd, $0.baseAddress, $0.count) }
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw FileError("write", path, .last)
-            }
-            written += count
+    static func append(_ bytes: ArraySlice<UInt8>, to fd: Int32, _ path: String) throws(FileError) {
+        var rest = bytes
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { Glibc.write(fd, $0.baseAddress, $0.count) }
+            if count < 0, errno == EINTR { continue }
+            if count < 0 { throw FileError("write", path, .last) }
+            rest = rest.dropFirst(count)
         }
     }
 }

@@ -6,8 +6,7 @@ import Glibc
 package enum FileCopy {
     /// Makes a new file of the same size, of which the first `count` bytes are copied; what follows is a hole.
     package static func make(_ path: String, from source: String, first count: Int) throws(FileError) {
-        let input = open(source, O_RDONLY | O_CLOEXEC)
-        guard input >= 0 else { throw FileError("open", source, .last) }
+        let input = try FileReading.opened(source)
         defer { close(input) }
         let output = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard output >= 0 else { throw FileError("create", path, .last) }
@@ -39,13 +38,7 @@ package enum FileCopy {
             if found < 0, errno == EINTR { continue }
             if found < 0 { throw FileError("read", source, .last) }
             if found == 0 { return }
-            var written = 0
-            while written < found {
-                let done = buffer[written..<found].withUnsafeBytes { write(output, $0.baseAddress, $0.count) }
-                if done < 0, errno == EINTR { continue }
-                if done < 0 { throw FileError("write", path, .last) }
-                written += done
-            }
+            try DurableFile.append(buffer[..<found], to: output, path)
             left -= found
         }
     }

@@ -8,9 +8,16 @@ package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
     package var path: String
     package var cause: Cause
 
-    package enum Cause: Sendable, Hashable {
+    package enum Cause: Sendable, Hashable, CustomStringConvertible {
         case system(Errno)
         case largerThan(Int)
+
+        package var description: String {
+            switch self {
+            case .system(let code): code.description
+            case .largerThan(let limit): "it is larger than \(limit) bytes"
+            }
+        }
     }
 
     package init(_ operation: String, _ path: String, _ cause: Cause) {
@@ -23,12 +30,7 @@ package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
 
     package var isNotFound: Bool { cause == .system(.notFound) || cause == .system(Errno(ENOTDIR)) }
 
-    package var description: String {
-        switch cause {
-        case .system(let code): "could not \(operation) \(path): \(code)"
-        case .largerThan(let limit): "could not \(operation) \(path): it is larger than \(limit) bytes"
-        }
-    }
+    package var description: String { "could not \(operation) \(path): \(cause)" }
 }
 
 /// What a path leads to.
@@ -40,17 +42,19 @@ package enum FileKind: Sendable, Hashable {
 package enum FileReading {
     /// The whole file; an error when it is larger than `limit`.
     package static func bytes(_ path: String, limit: Int = 1 << 20) throws(FileError) -> [UInt8] {
-        let fd = open(path, O_RDONLY | O_CLOEXEC)
-        guard fd >= 0 else { throw FileError("open", path, .last) }
+        let fd = try opened(path)
         defer { close(fd) }
+        return try bytes(of: fd, named: path, limit: limit)
+    }
+
+    /// The same of a descriptor that is open, such as standard input.
+    package static func bytes(of fd: Int32, named path: String, limit: Int) throws(FileError) -> [UInt8] {
         var contents: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: min(limit + 1, 16384))
         while true {
             let count = read(fd, &chunk, chunk.count)
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw FileError("read", path, .last)
-            }
+            if count < 0, errno == EINTR { continue }
+            if count < 0 { throw FileError("read", path, .last) }
             if count == 0 { return contents }
             contents += chunk[..<count]
             if contents.count > limit { throw FileError("read", path, .largerThan(limit)) }
@@ -64,30 +68,30 @@ package enum FileReading {
 
     /// The last bytes of a file, however large it is.
     package static func end(of path: String, atMost limit: Int) throws(FileError) -> [UInt8] {
-        let fd = open(path, O_RDONLY | O_CLOEXEC)
-        guard fd >= 0 else { throw FileError("open", path, .last) }
+        let fd = try opened(path)
         defer { close(fd) }
         let size = lseek(fd, 0, SEEK_END)
-        guard size >= 0, lseek(fd, max(0, size - off_t(limit)), SEEK_SET) >= 0 else {
-            throw FileError("read", path, .last)
-        }
-        var contents = [UInt8](repeating: 0, count: limit)
-        var filled = 0
-        while filled < limit {
-            let count = contents[filled...].withUnsafeMutableBytes { read(fd, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            if count < 0 { throw FileError("read", path, .last) }
-            if count == 0 { break }
-            filled += count
-        }
-        return Array(contents[..<filled])
+        guard size >= 0 else { throw FileError("read", path, .last) }
+        return try part(of: fd, named: path, from: max(0, Int(size) - limit), count: limit)
     }
 
     /// Up to `count` bytes from the place `offset` on; fewer when the file ends before.
     package static func part(of path: String, from offset: Int, count: Int) throws(FileError) -> [UInt8] {
+        let fd = try opened(path)
+        defer { close(fd) }
+        return try part(of: fd, named: path, from: offset, count: count)
+    }
+
+    /// The caller closes the descriptor.
+    static func opened(_ path: String) throws(FileError) -> Int32 {
         let fd = open(path, O_RDONLY | O_CLOEXEC)
         guard fd >= 0 else { throw FileError("open", path, .last) }
-        defer { close(fd) }
+        return fd
+    }
+
+    private static func part(of fd: Int32, named path: String, from offset: Int, count: Int) throws(FileError)
+        -> [UInt8]
+    {
         var contents = [UInt8](repeating: 0, count: count)
         var filled = 0
         while filled < count {

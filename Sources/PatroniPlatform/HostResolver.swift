@@ -33,7 +33,7 @@ package enum HostResolver {
             guard getnameinfo(entry.ai_addr, entry.ai_addrlen, &name, size, nil, 0, NI_NUMERICHOST) == 0 else {
                 continue
             }
-            let text = String(decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+            let text = String(cString: name)
             if !found.contains(text) { found.append(text) }
         }
         return found

@@ -36,7 +36,7 @@ struct LogRecord: Sendable {
         }
     }
 
-    fileprivate var fileName: String { file.lastIndex(of: "/").map { String(file[file.index(after: $0)...]) } ?? file }
+    fileprivate var fileName: String { DurableFile.name(of: file) }
 }
 
 /// A format taken apart once, used for every line.
@@ -169,7 +169,7 @@ extension LogRecord {
         localtime_r(&seconds, &parts)
         var buffer = [CChar](repeating: 0, count: 256)
         let length = strftime(&buffer, buffer.count, dateFormat ?? "%Y-%m-%d %H:%M:%S", &parts)
-        let text = String(decoding: buffer[..<length].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        let text = String(cString: Array(buffer[..<length]))
         if dateFormat != nil { return text }
         let milliseconds = (time.microseconds - time.secondsSince1970 * 1_000_000) / 1000
         return text + "," + Int(milliseconds).padded(3)

@@ -50,12 +50,6 @@ package enum LogSystem {
     /// Waits until the queue is written; called by itself when the process ends by `exit`.
     package static func flush(within limit: Duration) { shared.writer.flush(by: SystemTime().now + limit) }
 
-    /// A logger outside of swift-log's bootstrap, for tests.
-    static func handler(label: String, options: LogOptions) -> (PatroniLogHandler, LogWriter) {
-        let log = SharedLog()
-        log.configure(options)
-        return (PatroniLogHandler(label: label, log: log), log.writer)
-    }
 }
 
 /// What all handlers share.
@@ -119,12 +113,7 @@ struct PatroniLogHandler: LogHandler {
     var metadata: Logger.Metadata = [:]
     var metadataProvider: Logger.MetadataProvider?
     /// Set by code that holds the logger; wins over the configuration.
-    private var ownLevel: Logger.Level?
-
-    init(label: String, log: SharedLog) {
-        self.label = label
-        self.log = log
-    }
+    var ownLevel: Logger.Level?
 
     var logLevel: Logger.Level {
         get { ownLevel ?? log.level(of: label) }

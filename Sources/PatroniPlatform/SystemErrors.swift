@@ -12,7 +12,6 @@ package struct Errno: Sendable, Hashable, Error, CustomStringConvertible {
     package static var last: Errno { Errno(errno) }
 
     package static let notFound = Errno(ENOENT)
-    package static let exists = Errno(EEXIST)
     package static let noSuchProcess = Errno(ESRCH)
 
     /// The C library's words, e.g. "No such file or directory".

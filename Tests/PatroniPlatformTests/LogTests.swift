@@ -137,3 +137,12 @@ import Testing
         rmdir(directory)
     }
 }
+
+extension LogSystem {
+    /// A logger outside of swift-log's bootstrap.
+    fileprivate static func handler(label: String, options: LogOptions) -> (PatroniLogHandler, LogWriter) {
+        let log = SharedLog()
+        log.configure(options)
+        return (PatroniLogHandler(label: label, log: log), log.writer)
+    }
+}

@@ -152,10 +152,9 @@ extension BootstrapSettings {
 
 extension FlightRecordSettings {
     init(_ reader: TreeReader, log: LogSettings, dataDirectory: String) {
-        var directory = dataDirectory[...]
-        while directory.count > 1, directory.hasSuffix("/") { directory = directory.dropLast() }
-        let beside = log.options.directory.map { $0 + "/patroni" } ?? String(directory)
-        self.init(path: reader.nonEmpty("flight_record.path") ?? beside + Self.suffix)
+        let inLogFolder = log.options.directory.map { $0 + "/patroni" + Self.suffix }
+        let usual = inLogFolder ?? DurableFile.sibling(of: dataDirectory, suffix: Self.suffix)
+        self.init(path: reader.nonEmpty("flight_record.path") ?? usual)
         isEnabled = reader.flag("flight_record.enabled")
         size = reader.whole("flight_record.size") ?? size
     }

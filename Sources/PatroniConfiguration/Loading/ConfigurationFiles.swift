@@ -3,79 +3,37 @@
 import Glibc
 import PatroniPlatform
 
-/// A file that could not be read or written, with the system's error.
-package struct ConfigurationFileError: Error, Hashable, Sendable, CustomStringConvertible {
-    package let path: String
-    package let problem: String
-    package let code: Int32
+package enum ConfigurationFiles {
+    /// The largest file that is read, in bytes.
+    private static let largest = 16 << 20
 
-    init(_ path: String, code: Int32 = errno) {
-        self.path = path
-        self.code = code
-        problem = String(cString: strerror(code))
+    package static func contents(of path: String) throws(ConfigurationError) -> [UInt8] {
+        do throws(FileError) { return try FileReading.bytes(path, limit: largest) } catch {
+            throw ConfigurationError(error)
+        }
     }
 
-    init(_ path: String, problem: String) {
-        self.path = path
-        self.problem = problem
-        code = 0
+    package static func standardInput() throws(ConfigurationError) -> [UInt8] {
+        do throws(FileError) {
+            return try FileReading.bytes(of: STDIN_FILENO, named: "standard input", limit: largest)
+        } catch { throw ConfigurationError(error) }
     }
 
-    package var description: String { "\(path): \(problem)" }
+    /// The paths of the YAML files in a folder, sorted.
+    static func yamlFiles(in folder: String) throws(ConfigurationError) -> [String] {
+        do throws(FileError) {
+            let names = try FileReading.names(in: folder).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
+            return names.map { "\(folder)/\($0)" }.filter { (try? FileReading.kind($0)) == .file }
+        } catch { throw ConfigurationError(error) }
+    }
 }
 
-package enum ConfigurationFiles {
-    package enum Kind: Sendable { case file, folder, other }
-
-    /// The largest file that is read, in bytes.
-    package static let largest = 16 << 20
-
-    /// Nil when the path doesn't exist.
-    package static func kind(of path: String) -> Kind? {
-        var info = stat()
-        guard stat(path, &info) == 0 else { return nil }
-        switch info.st_mode & S_IFMT {
-        case S_IFREG: return .file
-        case S_IFDIR: return .folder
-        default: return .other
+extension ConfigurationError {
+    fileprivate init(_ error: FileError) {
+        switch error.cause {
+        case .system(let code): self.init("\(error.path): \(code)")
+        case .largerThan(let limit): self.init("\(error.path): larger than \(limit >> 20) MiB")
         }
-    }
-
-    package static func contents(of path: String) throws(ConfigurationFileError) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw ConfigurationFileError(path) }
-        defer { close(descriptor) }
-        return try contents(of: descriptor, named: path)
-    }
-
-    /// Reads to the end of an open descriptor such as standard input.
-    package static func contents(of descriptor: Int32, named name: String) throws(ConfigurationFileError) -> [UInt8] {
-        var result: [UInt8] = []
-        var buffer = [UInt8](repeating: 0, count: 65536)
-        while true {
-            let count = read(descriptor, &buffer, buffer.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw ConfigurationFileError(name) }
-            if count == 0 { return result }
-            result += buffer[..<count]
-            if result.count > largest {
-                throw ConfigurationFileError(name, problem: "larger than \(largest >> 20) MiB")
-            }
-        }
-    }
-
-    /// Names in a folder, sorted, without `.` and `..`.
-    package static func names(in folder: String) throws(ConfigurationFileError) -> [String] {
-        guard let handle = opendir(folder) else { throw ConfigurationFileError(folder) }
-        defer { closedir(handle) }
-        var names: [String] = []
-        while let entry = readdir(handle) {
-            let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            if name != ".", name != ".." { names.append(name) }
-        }
-        return names.sorted()
     }
 }
 

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniCore
+import PatroniPlatform
 
 /// The local configuration as written: one tree, not yet checked.
 package struct LocalConfiguration: Sendable, Equatable {
@@ -42,7 +43,7 @@ package struct ConfigurationLoader: Sendable {
     }
 
     private func loadAsWritten(allowsNothing: Bool) throws(ConfigurationError) -> LocalConfiguration {
-        if let path, let kind = ConfigurationFiles.kind(of: path) {
+        if let path, let kind = try? FileReading.kind(path) {
             var values = try read(path, kind)
             let fromEnvironment = EnvironmentReader(environment, beside: values)
             values.apply(patch: fromEnvironment.tree)
@@ -74,26 +75,17 @@ package struct ConfigurationLoader: Sendable {
         return (file.values, isComplete ? [:] : EnvironmentReader(environment, beside: file.values).tree)
     }
 
-    private func read(_ path: String, _ kind: ConfigurationFiles.Kind) throws(ConfigurationError) -> JSONObject {
+    private func read(_ path: String, _ kind: FileKind) throws(ConfigurationError) -> JSONObject {
         var result = JSONObject()
         let files: [String]
         switch kind {
         case .file: files = [path]
-        case .folder:
-            do throws(ConfigurationFileError) {
-                files = try ConfigurationFiles.names(in: path).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
-                    .map { "\(path)/\($0)" }.filter { ConfigurationFiles.kind(of: $0) == .file }
-            } catch {
-                throw ConfigurationError("\(error)")
-            }
-        case .other: throw ConfigurationError("\(path): invalid config path, it is neither a file nor a directory")
+        case .directory: files = try ConfigurationFiles.yamlFiles(in: path)
+        case .link, .other:
+            throw ConfigurationError("\(path): invalid config path, it is neither a file nor a directory")
         }
         for file in files {
-            let bytes: [UInt8]
-            do throws(ConfigurationFileError) { bytes = try ConfigurationFiles.contents(of: file) } catch {
-                throw ConfigurationError("\(error)")
-            }
-            guard let object = try parse(bytes, file).object else {
+            guard let object = try parse(ConfigurationFiles.contents(of: file), file).object else {
                 throw ConfigurationError("\(file): invalid config file, it does not hold names with values")
             }
             result.apply(patch: object)

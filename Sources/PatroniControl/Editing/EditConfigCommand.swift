@@ -142,10 +142,8 @@ struct EditConfigCommand: ControlCommand {
     }
 
     static func read(_ path: String) throws(ControlError) -> [UInt8] {
-        do throws(ConfigurationFileError) {
-            return path == "-"
-                ? try ConfigurationFiles.contents(of: STDIN_FILENO, named: "standard input")
-                : try ConfigurationFiles.contents(of: path)
+        do throws(ConfigurationError) {
+            return try path == "-" ? ConfigurationFiles.standardInput() : ConfigurationFiles.contents(of: path)
         } catch {
             throw .failed("\(error)")
         }
@@ -199,7 +197,7 @@ struct EditConfigCommand: ControlCommand {
         defer { file.remove() }
         let code = try await OtherProgram.run(program, words.dropFirst() + [file.path], environment)
         if code != 0 { throw .failed("Editor exited with return code \(code)") }
-        return String(decoding: try file.contents(), as: UTF8.self)
+        return String(decoding: try Self.read(file.path), as: UTF8.self)
     }
 
     /// Plain text into a file or pipe; coloured and through a pager on a screen.

@@ -73,11 +73,5 @@ struct ScratchFile {
         guard count == bytes.count else { throw .failed("cannot write \(path)") }
     }
 
-    func contents() throws(ControlError) -> [UInt8] {
-        do throws(ConfigurationFileError) { return try ConfigurationFiles.contents(of: path) } catch {
-            throw .failed("\(error)")
-        }
-    }
-
     func remove() { unlink(path) }
 }

@@ -11,11 +11,7 @@ struct CopyRecord: Sendable, Hashable {
     private static let header =
         "# Patroni copies a database into the directory of this name. This file goes when that is done.\n"
 
-    static func path(_ data: String) -> String {
-        var data = Substring(data)
-        while data.count > 1, data.hasSuffix("/") { data.removeLast() }
-        return data + ".copying"
-    }
+    static func path(_ data: String) -> String { DurableFile.sibling(of: data, suffix: ".copying") }
 
     /// Nil when no copy is under way, or when it could not be written down: a volume is often mounted at the data directory.
     static func read(_ data: String) -> CopyRecord? {

@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniCore
+import PatroniPlatform
 
 /// This member's PostgreSQL as the configuration describes it. A plain value: make a new one after a reload.
 struct LocalServer: Sendable, Equatable {
@@ -58,15 +59,13 @@ struct ServerFiles: Sendable, Equatable {
     }
 
     /// The copy inside the data directory from which a replica gets its configuration (CFG-257).
-    func backup(of file: String) -> String { "\(data)/\(Self.lastComponent(file)).backup" }
+    func backup(of file: String) -> String { "\(data)/\(DurableFile.name(of: file)).backup" }
 
     /// Where the data directory may have a file that belongs elsewhere: the agent's copy, or the one that initdb wrote.
     func sources(of file: String) -> [String] {
-        let own = file == configuration ? [Self.lastComponent(file), "postgresql.conf"] : [Self.lastComponent(file)]
+        let own =
+            file == configuration ? [DurableFile.name(of: file), "postgresql.conf"] : [DurableFile.name(of: file)]
         return ([backup(of: file)] + own.map { "\(data)/\($0)" }).filter { $0 != file }
     }
 
-    static func lastComponent(_ path: String) -> String {
-        path.split(separator: "/").last.map { String($0) } ?? path
-    }
 }

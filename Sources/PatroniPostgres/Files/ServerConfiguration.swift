@@ -56,7 +56,7 @@ struct ServerConfiguration: Sendable {
     func text(_ wanted: WantedConfiguration) -> (text: String, warnings: [String]) {
         var parameters = wanted.parameters.filter { !ParameterRules.isRecovery($0) }
         if wanted.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
-        let include = server.settings.customConfigurationFile ?? ServerFiles.lastComponent(files.baseConfiguration)
+        let include = server.settings.customConfigurationFile ?? DurableFile.name(of: files.baseConfiguration)
         var text = ConfigurationText.header + "include \(ConfigurationText.quoted(include))\n\n"
         var warnings: [String] = []
         let isTrusting = wanted.access != .configured

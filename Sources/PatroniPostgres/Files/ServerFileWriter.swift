@@ -56,7 +56,7 @@ struct ServerFileWriter: Sendable {
     /// The operator's own settings, which the agent's file includes: what initdb wrote, until it has been set aside once.
     func provideBase() throws(FileError) {
         if FileReading.exists(files.baseConfiguration) { return }
-        let include = "include '\(ServerFiles.lastComponent(files.baseConfiguration))'"
+        let include = "include '\(DurableFile.name(of: files.baseConfiguration))'"
         let all =
             [files.configuration] + files.sources(of: files.baseConfiguration) + files.sources(of: files.configuration)
         for path in all where FileReading.exists(path) {
@@ -72,9 +72,8 @@ struct ServerFileWriter: Sendable {
     private func giveToOwner(_ path: String) { give(path, toOwnerOf: DurableFile.directory(of: path)) }
 
     private func give(_ path: String, toOwnerOf other: String) {
-        var owner = stat()
-        guard geteuid() == 0, stat(other, &owner) == 0 else { return }
-        _ = chown(path, owner.st_uid, owner.st_gid)
+        guard Machine.isSuperuser, let owner = try? FileOwnership.of(other) else { return }
+        _ = chown(path, owner.user, owner.group)
     }
 
     /// Inside the data directory as the directory itself allows (0600 or 0640), elsewhere by the umask (CFG-264).
@@ -84,10 +83,7 @@ struct ServerFileWriter: Sendable {
         return ((Self.permissions(files.data) ?? 0) & 0o050) == 0o050 ? 0o640 : 0o600
     }
 
-    static func permissions(_ path: String) -> UInt32? {
-        var info = stat()
-        return stat(path, &info) == 0 ? info.st_mode & 0o7777 : nil
-    }
+    static func permissions(_ path: String) -> UInt32? { (try? FileOwnership.of(path))?.mode }
 
     /// Read from /proc: asking with umask(2) would change it for a moment, for all threads.
     private static let umask: UInt32 = {

@@ -13,13 +13,11 @@ struct KeptTails: Sendable {
 
     /// `wal`: where a link in the data directory leads to; the folder beside it may be writable where the other is not.
     init(data: String, wal: String, directory: String?) {
-        var data = Substring(data)
-        while data.count > 1, data.hasSuffix("/") { data.removeLast() }
         if let directory {
             places = [directory]
         } else {
             let other = FileReading.link(wal).flatMap { _ in FileReading.realPath(wal) }
-            places = ["\(data).lost"] + (other.map { ["\($0).lost"] } ?? [])
+            places = [DurableFile.sibling(of: data, suffix: ".lost")] + (other.map { ["\($0).lost"] } ?? [])
         }
     }
 
