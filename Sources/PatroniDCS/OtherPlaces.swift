@@ -68,7 +68,7 @@ package struct OtherPlaces: Sendable {
         do throws(StoreFailure) {
             let store = try StoreFactory.make(
                 configuration: place, isControl: true, time: time, logger: logger, environment: environment)
-            let answer = await Self.result { () async throws(StoreFailure) in
+            let answer = await Result.of { () async throws(StoreFailure) in
                 try await store.readNewest(by: time.now + Self.patience)
             }
             await store.close()
@@ -80,7 +80,7 @@ package struct OtherPlaces: Sendable {
         do throws(StoreFailure) {
             let store = try StoreFactory.groups(
                 configuration: place, time: time, logger: logger, environment: environment)
-            let answer = await Self.result { () async throws(StoreFailure) in
+            let answer = await Result.of { () async throws(StoreFailure) in
                 try await store.readGroups(by: time.now + Self.patience)
             }
             await store.close()
@@ -90,12 +90,6 @@ package struct OtherPlaces: Sendable {
                 return OtherPlace(kind ?? .group(group), Self.name(named), .cluster(cluster))
             }
         } catch { return [OtherPlace(kind ?? .group(0), Self.name(place), .silent(error))] }
-    }
-
-    private static func result<Value>(
-        _ body: () async throws(StoreFailure) -> Value
-    ) async -> Result<Value, StoreFailure> {
-        do throws(StoreFailure) { return .success(try await body()) } catch { return .failure(error) }
     }
 
     private static func name(_ place: AgentConfiguration) -> String {

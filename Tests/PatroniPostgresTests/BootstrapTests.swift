@@ -69,11 +69,13 @@ import Testing
             var settings = BootstrapSettings()
             settings.initdb = [ToolOption("pgdata", "/elsewhere"), ToolOption("pwfile", "/etc/passwd")]
             await #expect(throws: BootstrapError.forbiddenOptions(tool: "initdb", ["pgdata", "pwfile"])) {
-                try await Bootstrap(member.server, settings, member.programs).run(by: soon())
+                try await Bootstrap(server: member.server, settings: settings, programs: member.programs).run(
+                    by: soon())
             }
             settings.initdb = [ToolOption("encoding", "nonsense")]
             do {
-                try await Bootstrap(member.server, settings, member.programs).run(by: soon())
+                try await Bootstrap(server: member.server, settings: settings, programs: member.programs).run(
+                    by: soon())
                 Issue.record("initdb accepted nonsense")
             } catch let error as BootstrapError {
                 #expect(error.description.contains("initdb failed with exit code 1"))
@@ -100,7 +102,7 @@ import Testing
             var settings = BootstrapSettings()
             settings.method = "restore"
             settings.methods = ["restore": ["command": .string(script), "label": "x y", "no_params": false]]
-            let bootstrap = Bootstrap(member.server, settings, member.programs)
+            let bootstrap = Bootstrap(server: member.server, settings: settings, programs: member.programs)
             #expect(bootstrap.plan.isCustom)
             try await bootstrap.run(by: soon())
             #expect(
@@ -115,7 +117,8 @@ import Testing
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
             var trusted = member.superuser
             trusted["password"] = nil
-            try await BootstrapUsers(member.server, member.programs).create(trusted, hook: nil, by: soon())
+            try await BootstrapUsers(server: member.server, programs: member.programs).create(
+                trusted, hook: nil, by: soon())
             try await member.configuration.saveBackups(member.parameters)
             let change = try await bootstrap.finish(member.parameters)
             #expect(change.files.contains(.hostBasedAuthentication) && change.needsReload)

@@ -125,7 +125,7 @@ import Testing
             listenAddresses: "", port: 0, connectAddress: Endpoint(host: "", port: 0), dataDirectory: data, passfile: ""
         )
         let programs = PostgresPrograms(binDirectory: "")
-        try await body(WalArchiving(ServerFiles(settings), programs, logger: testLogger))
+        try await body(WalArchiving(files: ServerFiles(settings), programs: programs, logger: testLogger))
     }
 
     private func marks() throws -> [String] { try FileReading.names(in: data + "/pg_wal/archive_status") }

@@ -131,7 +131,7 @@ import Testing
             try await new.startFollowing(nil)
             try await new.promote()
             #expect(await old.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-            guard case .at(let fork) = await old.rewind.fork(from: ServerAddress(new.endpoint), by: soon(), time: time)
+            guard case .at(let fork) = await old.rewind.fork(from: ServerAddress(new.endpoint), by: soon())
             else {
                 Issue.record("the histories part")
                 return

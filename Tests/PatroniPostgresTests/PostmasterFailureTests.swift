@@ -20,7 +20,8 @@ import Testing
         try #require(status != nil, "PostgreSQL runs")
         let version = try #require(DataDirectoryVersion.read(server.data))
         let failure = PostmasterFailure(
-            launch, server.programs, version: version, formerList: formerList, sharedOutput: sharedOutput)
+            launch: launch, programs: server.programs, version: version, formerList: formerList,
+            sharedOutput: sharedOutput)
         return await failure.text(status: status, by: soon())
     }
 

@@ -135,7 +135,7 @@ import Testing
             try (try await one.postmaster()).reload()
             try await eventually("the reload") { try await one.value("SHOW work_mem") == "5MB" }
             let pending = try await RunningSettings.pendingRestart(
-                ConfiguredValues(one.server.files, one.programs), connection, by: soon())
+                ConfiguredValues(files: one.server.files, programs: one.programs), connection, by: soon())
             #expect(pending == found.pendingRestart)
             await connection.close()
         }

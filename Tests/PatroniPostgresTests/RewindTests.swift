@@ -67,7 +67,7 @@ import Testing
                 Issue.record("the old primary has a row that the new one never had")
                 return
             }
-            #expect(await old.rewind.isPossible(try await old.control.read(by: soon()), by: soon()))
+            #expect(try await old.control.read(by: soon()).allowsRewind)
             #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
             try await old.startFollowing(new)
             try await old.catchUp(with: new)
@@ -257,7 +257,8 @@ import Testing
             try await member.value("SELECT pg_switch_wal()")
             try await eventually("a segment that waits") {
                 let files = member.server.files
-                return !(await WalArchiving(files, member.programs, logger: testLogger).ready()).isEmpty
+                return !(await WalArchiving(files: files, programs: member.programs, logger: testLogger).ready())
+                    .isEmpty
             }
             try await member.crash()
             let archive = member.directory + "/archive"

@@ -58,7 +58,7 @@ final class TestMember: Sendable {
         ConnectionString(to: endpoint, as: server.settings.superuser, database: "postgres")
     }
     var control: ControlDataReader { ControlDataReader(dataDirectory: server.files.data, programs: programs) }
-    var rewind: Rewind { Rewind(server, programs, logger: testLogger) }
+    var rewind: Rewind { Rewind(server: server, programs: programs, logger: testLogger) }
 
     /// initdb, start, users: a new primary.
     func bootstrap(_ settings: BootstrapSettings = BootstrapSettings()) async throws {
@@ -70,9 +70,10 @@ final class TestMember: Sendable {
                 ToolOption("auth-host", "scram-sha-256"),
             ]
         }
-        try await Bootstrap(server, settings, programs).run(by: soon(120))
+        try await Bootstrap(server: server, settings: settings, programs: programs).run(by: soon(120))
         try await startAsPrimary()
-        try await BootstrapUsers(server, programs).create(superuser, hook: settings.postBootstrap, by: soon())
+        try await BootstrapUsers(server: server, programs: programs).create(
+            superuser, hook: settings.postBootstrap, by: soon())
     }
 
     func startAsPrimary() async throws {

@@ -71,13 +71,16 @@ import Testing
 
     @Test func `whoever wants a restore never gets an empty cluster`() {
         var settings = BootstrapSettings()
-        #expect(Bootstrap(.sample(), settings, PostgresPrograms(binDirectory: "")).plan.method == .initdb)
+        #expect(
+            Bootstrap(server: .sample(), settings: settings, programs: PostgresPrograms(binDirectory: "")).plan.method
+                == .initdb)
         settings.method = "restore"
         settings.methods = ["restore": ["something": 1]]
         #expect(
-            Bootstrap(.sample(), settings, PostgresPrograms(binDirectory: "")).plan.method == .custom(name: "restore"))
+            Bootstrap(server: .sample(), settings: settings, programs: PostgresPrograms(binDirectory: "")).plan.method
+                == .custom(name: "restore"))
         settings.methods = ["restore": ["command": "x", "recovery_conf": ["recovery_target_action": "promote"]]]
-        let plan = Bootstrap(.sample(), settings, PostgresPrograms(binDirectory: "")).plan
+        let plan = Bootstrap(server: .sample(), settings: settings, programs: PostgresPrograms(binDirectory: "")).plan
         #expect(plan.method == .custom(name: "restore"))
         #expect(plan.recovery?.signal == .recovery)
         #expect(plan.disablesHotStandby)

@@ -13,7 +13,7 @@ import Testing
         try await withServer { server in
             let postmaster = try await server.start()
             let inspection = Inspection(server.settings, .heartbeat)
-            let trial = WriteTrial(server.settings)
+            let trial = WriteTrial(settings: server.settings)
             func set(_ parameter: String) async throws {
                 _ = try await inspection.query("ALTER SYSTEM SET \(parameter)", by: soon())
                 _ = try await inspection.query("SELECT pg_reload_conf()", by: soon())
@@ -66,7 +66,7 @@ import Testing
                 _ = try await primary.query("ALTER SYSTEM SET \(setting)", by: soon())
             }
             _ = try await primary.query("SELECT pg_reload_conf()", by: soon())
-            let trial = WriteTrial(server.settings)
+            let trial = WriteTrial(settings: server.settings)
             await reach(.written, trial, .writing)
             let replay = Inspection(standby.settings, .heartbeat)
             _ = try await replay.query("SELECT pg_wal_replay_pause()", by: soon())
@@ -86,7 +86,7 @@ import Testing
             _ = try await server.start()
             let standby = try await TestServer(standbyOf: server)
             _ = try await standby.start()
-            #expect(await WriteTrial(standby.settings).report(by: soon(10)) == nil)
+            #expect(await WriteTrial(settings: standby.settings).report(by: soon(10)) == nil)
             await standby.remove()
         }
     }

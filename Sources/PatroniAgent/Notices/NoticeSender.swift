@@ -102,10 +102,9 @@ final class NoticeSender: Notifier {
         do throws(HTTPFailure) {
             // A new connection for each notice: months may lie between two of them.
             let transport = try HTTPTransport(time: time)
-            let result: Result<HTTPAnswer, HTTPFailure>
-            do throws(HTTPFailure) {
-                result = .success(try await transport.send(request, by: time.now + .seconds(10), maximumBody: 1 << 20))
-            } catch { result = .failure(error) }
+            let result = await Result.of { () async throws(HTTPFailure) in
+                try await transport.send(request, by: time.now + .seconds(10), maximumBody: 1 << 20)
+            }
             await transport.shutdown()
             let status = try result.get().status
             if (200..<300).contains(status) { return .delivered }

@@ -27,9 +27,6 @@ package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible 
         case .sql(let error, let doing): "\(doing): \(error)"
         }
     }
-}
-
-extension BootstrapError {
     /// Of all of PostgreSQL's programs only initdb insists on a name for the uid it runs under.
     package static var namelessUser: String {
         "uid \(Machine.userID) has no name in this system's user database, and initdb needs one: add a line for it to "
@@ -59,12 +56,6 @@ struct Bootstrap: Sendable {
     let server: LocalServer
     let settings: BootstrapSettings
     let programs: PostgresPrograms
-
-    init(_ server: LocalServer, _ settings: BootstrapSettings, _ programs: PostgresPrograms) {
-        self.server = server
-        self.settings = settings
-        self.programs = programs
-    }
 
     /// What will be done; nothing happens yet.
     var plan: BootstrapPlan {
@@ -115,7 +106,7 @@ struct Bootstrap: Sendable {
             } catch { throw .file(error) }
             arguments.append("--pwfile=\(passwordFile)")
         }
-        let outcome = await result { () async throws(BootstrapError) in
+        let outcome = await Result.of { () async throws(BootstrapError) in
             try await run(tool: "initdb", programs.path(.initdb), arguments, by: deadline)
         }
         if let passwordFile {
@@ -137,17 +128,12 @@ struct Bootstrap: Sendable {
             arguments.append("--\(key)=\(Parameters.text(value) ?? "None")")
         }
         try await run(tool: name, words.executable, arguments, output: .inherited, by: deadline)
-        try await afterRestore()
-        if !plan.keepsExistingRecovery, plan.recovery == nil {
-            do throws(FileError) { try await ServerConfiguration(server).removeRecovery() } catch { throw .file(error) }
-        }
-    }
-
-    /// A directory that came from a backup: its configuration comes out of the copies, and nothing in it may promote
-    /// the server at once (HA-060).
-    private func afterRestore() async throws(BootstrapError) {
         do throws(FileError) {
-            try await ServerConfiguration(server).prepareRestored(ServerParameters.wanted(server))
+            // The directory came from a backup: its configuration comes out of the copies, and nothing in it may promote the
+            // server at once (HA-060).
+            let configuration = ServerConfiguration(server)
+            try await configuration.prepareRestored(ServerParameters.wanted(server))
+            if !plan.keepsExistingRecovery, plan.recovery == nil { try await configuration.removeRecovery() }
         } catch { throw .file(error) }
     }
 
@@ -157,13 +143,9 @@ struct Bootstrap: Sendable {
     ) async throws(BootstrapError) {
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await programs.run(
-                executable, arguments, environment: [:], output: output, by: deadline)
+            result = try await programs.run(executable, arguments, output: output, by: deadline)
         } catch { throw .program(error) }
         guard result.isSuccess else { throw .failed(tool: tool, result) }
     }
 
-    private func result(_ body: () async throws(BootstrapError) -> Void) async -> Result<Void, BootstrapError> {
-        do throws(BootstrapError) { return .success(try await body()) } catch { return .failure(error) }
-    }
 }

@@ -9,11 +9,6 @@ struct BootstrapUsers: Sendable {
     let server: LocalServer
     let programs: PostgresPrograms
 
-    init(_ server: LocalServer, _ programs: PostgresPrograms) {
-        self.server = server
-        self.programs = programs
-    }
-
     /// Creates or changes the users and runs the hook. `local` is how the superuser reaches this server.
     func create(
         _ local: ConnectionString, hook: String?, by deadline: Moment
@@ -31,7 +26,9 @@ struct BootstrapUsers: Sendable {
         if let rewind = settings.rewind, rewind != settings.superuser {
             try await createOrChange(rewind, nil, connection, deadline)
             for statement in Self.grants(to: rewind.username) {
-                try await execute(statement, "granting pg_rewind's functions", connection, deadline)
+                do throws(SQLError) { try await connection.execute(statement, by: deadline) } catch {
+                    throw .sql(error, doing: "granting pg_rewind's functions")
+                }
             }
         }
         await connection.close()
@@ -73,22 +70,13 @@ struct BootstrapUsers: Sendable {
         _ user: PostgresUser, _ attribute: String?, _ connection: SQLConnection, _ deadline: Moment
     ) async throws(BootstrapError) {
         guard !user.username.isEmpty else { return }
-        let doing = "creating user \(user.username)"
         do throws(SQLError) {
             for statement in Self.silently { try await connection.execute(statement, by: deadline) }
             let found = try await connection.query(
                 "SELECT 1 FROM pg_catalog.pg_authid WHERE rolname = $1", [user.username], by: deadline)
             let statement = Self.statement(user, attribute: attribute, exists: !found.isEmpty)
             try await connection.execute(statement, by: deadline)
-        } catch { throw .sql(error, doing: doing) }
-    }
-
-    private func execute(
-        _ statement: String, _ doing: String, _ connection: SQLConnection, _ deadline: Moment
-    ) async throws(BootstrapError) {
-        do throws(SQLError) { try await connection.execute(statement, by: deadline) } catch {
-            throw .sql(error, doing: doing)
-        }
+        } catch { throw .sql(error, doing: "creating user \(user.username)") }
     }
 
     /// The operator's script gets a connection string, its password by way of the passfile (HA-053).

@@ -24,17 +24,17 @@ extension LocalDatabase {
         }
         let empty = try await server()
         do throws(BootstrapError) {
-            try await Bootstrap(empty, settings, programs).run()
+            try await Bootstrap(server: empty, settings: settings, programs: programs).run()
         } catch { throw JobFailure(error.description) }
         serverVersion = nil
         let server = try await server()
-        let bootstrap = Bootstrap(server, settings, programs)
+        let bootstrap = Bootstrap(server: server, settings: settings, programs: programs)
         var pending = PendingRestart()
         let parameters = await raisedForSlots(ServerParameters.wanted(server), &pending)
         try await launch(server, bootstrap.firstConfiguration(parameters), timeout: .seconds(3600))
         try await waitForEndOfRecovery()
         do throws(BootstrapError) {
-            try await BootstrapUsers(server, programs).create(
+            try await BootstrapUsers(server: server, programs: programs).create(
                 self.settings.localConnection(.patroni), hook: settings.postBootstrap, by: .distantFuture)
             // A restored database has Citus set up already.
             if !bootstrap.plan.isCustom { try await CitusSetup(self.settings)?.run(by: .distantFuture) }
@@ -128,24 +128,23 @@ extension LocalDatabase {
         try await clone(from: leader, onlyBaseBackup: true)
     }
 
-    private func clone(from source: Member?, onlyBaseBackup: Bool) async throws(JobFailure) {
-        try await learnProgramsVersion()
-        try await correctAccess()
-        let creation = try await replicaCreation()
-        do throws(ReplicaCreationError) {
-            _ = try await creation.create(from: source?.endpoint, onlyBaseBackup: onlyBaseBackup)
-        } catch { throw JobFailure(error.description) }
-        serverVersion = nil
-        recovery = nil
+    package func clone(from remote: RemoteSource) async throws(JobFailure) {
+        try await clone { creation throws(ReplicaCreationError) in try await creation.create(from: remote) }
     }
 
-    package func clone(from remote: RemoteSource) async throws(JobFailure) {
+    private func clone(from source: Member?, onlyBaseBackup: Bool) async throws(JobFailure) {
+        try await clone { creation throws(ReplicaCreationError) in
+            try await creation.create(from: source?.endpoint, onlyBaseBackup: onlyBaseBackup)
+        }
+    }
+
+    private func clone(by copy: (ReplicaCreation) async throws(ReplicaCreationError) -> String) async throws(JobFailure)
+    {
         try await learnProgramsVersion()
         try await correctAccess()
-        let creation = try await replicaCreation()
-        do throws(ReplicaCreationError) {
-            _ = try await creation.create(from: remote)
-        } catch { throw JobFailure(error.description) }
+        let creation = ReplicaCreation(
+            try await server(), programs, in: cluster.standbyCluster, logger: log, time: time)
+        do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
         serverVersion = nil
         recovery = nil
     }
@@ -154,10 +153,6 @@ extension LocalDatabase {
         // The settings alone decide this; the version, unknown without a data directory, does not matter.
         let server = LocalServer(scope: scope, name: name, settings: settings, version: 0)
         return ReplicaCreation(server, programs, in: cluster.standbyCluster, logger: log, time: time).worksWithoutMember
-    }
-
-    private func replicaCreation() async throws(JobFailure) -> ReplicaCreation {
-        ReplicaCreation(try await server(), programs, in: cluster.standbyCluster, logger: log, time: time)
     }
 
     package func removeDataDirectory() async throws(JobFailure) {

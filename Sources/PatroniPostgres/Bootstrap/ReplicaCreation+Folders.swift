@@ -50,10 +50,7 @@ extension ReplicaCreation {
         let deadline = time.now + .seconds(5)
         for user in [server.rewindUser, server.settings.replication] {
             let login = ConnectionString(to: source, as: user, database: server.settings.database)
-            guard let connection = try? await SQLConnection.open(login, by: deadline, time: time) else { continue }
-            let rows = try? await connection.query(query, by: deadline)
-            await connection.close()
-            guard let rows else { continue }
+            guard let rows = try? await SQLConnection.ask(login, query, by: deadline, time: time) else { continue }
             return rows.compactMap { $0[0] }.filter { $0.hasPrefix("/") }.map { Self.place(of: $0, arguments) }
         }
         logger.debug("the source doesn't tell where its tablespaces are")

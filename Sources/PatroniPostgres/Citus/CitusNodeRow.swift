@@ -11,12 +11,9 @@ struct CitusNodeRow: Sendable, Hashable {
 
     static let query = "SELECT nodeid, groupid, nodename, nodeport, noderole FROM pg_catalog.pg_dist_node"
 
-    init(id: Int, group: Int, address: Endpoint, isPrimary: Bool) {
-        self.id = id
-        self.group = group
-        self.address = address
-        self.isPrimary = isPrimary
-    }
+}
+
+extension CitusNodeRow {
 
     init?(_ row: SQLRow) {
         guard let id = row[0].flatMap({ Int($0) }), let group = row[1].flatMap({ Int($0) }), let host = row[2],

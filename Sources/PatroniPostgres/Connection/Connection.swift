@@ -44,6 +44,19 @@ package actor SQLConnection {
         return connection
     }
 
+    /// Runs one statement on a connection of its own, which is closed afterwards.
+    @discardableResult
+    static func ask(
+        _ server: ConnectionString, _ sql: String, _ parameters: [String?] = [], by deadline: Moment,
+        time: any TimeSource
+    ) async throws(SQLError) -> [SQLRow] {
+        let connection = try await open(server, by: deadline, time: time)
+        // After an error the connection closes as it is let go.
+        let rows = try await connection.query(sql, parameters, by: deadline)
+        await connection.close()
+        return rows
+    }
+
     private init(_ wakeUp: WakeUp, _ time: any TimeSource) {
         executor = ThreadExecutor()
         self.wakeUp = wakeUp

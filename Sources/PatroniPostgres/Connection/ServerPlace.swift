@@ -38,10 +38,7 @@ extension Postmaster {
     /// Where the server listens by its own account, when that is not what `wanted` says: it may have been started
     /// before the settings were changed, and by an agent that is gone.
     package func place(unlike wanted: ServerPlace, by deadline: Moment) async -> ServerPlace? {
-        let directory = dataDirectory
-        let file = await offPool(by: deadline) { () -> PostmasterFile? in PostmasterFile.read(directory) } ?? nil
-        guard let file, file.pid == pid else { return nil }
-        return file.place(unlike: wanted)
+        await file(by: deadline)?.place(unlike: wanted)
     }
 }
 

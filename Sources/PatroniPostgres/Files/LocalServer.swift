@@ -12,22 +12,17 @@ struct LocalServer: Sendable, Equatable {
     /// As in `server_version_num`; of a stopped server: the programs' version, or that of PG_VERSION when they differ.
     var version: Int
 
-    init(scope: String, name: MemberName, settings: PostgresSettings, version: Int) {
-        self.scope = scope
-        self.name = name
-        self.settings = settings
-        self.version = version
-    }
-
-    init(_ configuration: AgentConfiguration, version: Int) {
-        self.init(
-            scope: configuration.scope, name: configuration.name, settings: configuration.postgres, version: version)
-    }
-
     var files: ServerFiles { ServerFiles(settings) }
 
     /// The user that may read what pg_rewind needs: the rewind user, or the superuser when there is none (HA-248).
     var rewindUser: PostgresUser { settings.rewind ?? settings.superuser }
+
+    /// A connection to the leader's server. The one that answers must be writable, even if names point elsewhere by now.
+    func connection(toLeader address: ServerAddress, as user: PostgresUser) -> ConnectionString {
+        var connection = ConnectionString(to: address, as: user, database: settings.database)
+        connection["target_session_attrs"] = "read-write"
+        return connection
+    }
 }
 
 /// Where the files of one server are.

@@ -60,9 +60,7 @@ extension ServerConfiguration {
             return try ServerFileWriter(files: files).write(path, text + added)
         }
     }
-}
 
-extension ServerConfiguration {
     /// After a data directory was cloned or restored: missing files out of the copies, no trigger file left (HA-060,
     /// HA-073).
     func prepareRestored(_ parameters: Parameters) async throws(FileError) {

@@ -17,7 +17,7 @@ extension LocalDatabase {
         }
         guard let refusal = await inspection.refusal else { return answer }
         let known = ServerWithoutLogin(
-            reaching, reader, postmaster, version: serverVersion ?? 130_000,
+            settings: reaching, reader: reader, postmaster: postmaster, version: serverVersion ?? 130_000,
             last: lastAnswer?.pid == postmaster.pid ? lastAnswer?.server : nil)
         if let server = await known.look(refusal, by: deadline, time: time) {
             await correctRefusedAccess()

@@ -16,14 +16,6 @@ struct ServerWithoutLogin: Sendable {
     /// What the same postmaster said while it accepted the agent's login.
     var last: RunningServer?
 
-    init(
-        _ settings: PostgresSettings, _ reader: ControlDataReader, _ postmaster: Postmaster, version: Int,
-        last: RunningServer?
-    ) {
-        (self.settings, self.reader, self.postmaster) = (settings, reader, postmaster)
-        (self.version, self.last) = (version, last)
-    }
-
     /// Nil: the server accepts no connections, or is a standby whose position is not known.
     func look(_ refusal: LoginRefusal, by deadline: Moment, time: any TimeSource) async -> RunningServer? {
         guard await postmaster.status(by: deadline) == .ready, let control = try? await reader.read(by: deadline) else {
@@ -37,7 +29,7 @@ struct ServerWithoutLogin: Sendable {
         // The login has reached another server.
         if identity?.systemIdentifier != control.systemIdentifier { identity = nil }
         if identity == nil, !isPrimary { return nil }
-        let processes = await processes()
+        let processes = await postmaster.children()
         let position =
             identity?.position
             ?? processes.compactMap(\.sentPosition).reduce(
@@ -70,12 +62,4 @@ struct ServerWithoutLogin: Sendable {
         return nil
     }
 
-    private func processes() async -> [ServerProcess] {
-        let pid = postmaster.pid
-        return await offPool { () -> [ServerProcess] in
-            ProcessTable.children(of: pid).map { child in
-                ServerProcess(pid: child.pid, title: ProcessTable.commandLine(of: child.pid).first ?? "")
-            }
-        }
-    }
 }

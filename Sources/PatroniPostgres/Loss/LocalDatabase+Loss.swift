@@ -22,8 +22,8 @@ extension LocalDatabase {
     /// The server must be stopped.
     func keepLoss(comparedWith leader: ServerAddress, called name: String) async {
         guard let server = try? await server() else { return }
-        let rewind = Rewind(server, programs, logger: log, time: time)
-        switch await rewind.fork(from: leader, by: time.now + .seconds(10), time: time) {
+        let rewind = Rewind(server: server, programs: programs, logger: log, time: time)
+        switch await rewind.fork(from: leader, by: time.now + .seconds(10)) {
         case .none: log.info("nothing is lost: all that this member has is part of the history of \(name)")
         case .unknown(let why): log.warning("whether transactions are lost is not known: \(why)")
         case .at(let fork):

@@ -23,8 +23,7 @@ enum ForkAnswer: Sendable, Hashable {
 
 extension Rewind {
     /// The server must be stopped.
-    func fork(from leader: ServerAddress, by deadline: Moment, time: any TimeSource) async -> ForkAnswer {
-        let reader = ControlDataReader(dataDirectory: server.files.data, programs: programs)
+    func fork(from leader: ServerAddress, by deadline: Moment) async -> ForkAnswer {
         let control: ControlData
         do throws(ControlDataError) { control = try await reader.read(by: deadline) } catch {
             return .unknown("\(error)")

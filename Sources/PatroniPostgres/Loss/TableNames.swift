@@ -42,10 +42,8 @@ struct TableNames: Sendable, Hashable {
     ) async -> TableNames {
         var names = TableNames()
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(server, by: deadline, time: time)
-            let found = try await connection.query(
-                "SELECT oid::bigint AS number, datname AS name FROM pg_catalog.pg_database", by: deadline)
-            await connection.close()
+            let query = "SELECT oid::bigint AS number, datname AS name FROM pg_catalog.pg_database"
+            let found = try await SQLConnection.ask(server, query, by: deadline, time: time)
             for row in found { names.databases[row.number("number")] = row["name"] }
         } catch { names.problems.append("\(Self.unknown) are not known: \(error)") }
         for (database, name) in names.databases.sorted(by: { $0.key < $1.key }) {

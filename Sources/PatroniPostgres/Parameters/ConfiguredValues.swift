@@ -16,11 +16,6 @@ struct ConfiguredValues: Sendable {
     let files: ServerFiles
     let programs: PostgresPrograms
 
-    init(_ files: ServerFiles, _ programs: PostgresPrograms) {
-        self.files = files
-        self.programs = programs
-    }
-
     /// The value a setting would have after a restart; nil when it can't be found out (CFG-278).
     func value(_ name: String, by deadline: Moment) async -> String? {
         let result = try? await programs.run(

@@ -33,7 +33,7 @@ extension LocalDatabase {
             let read = try await connection.query(Self.lastReload, by: deadline).first?[0]
             guard read != reloadWatch.last, let server = try? await server() else { return }
             var found = try await RunningSettings.pendingRestart(
-                ConfiguredValues(server.files, programs), connection, by: deadline)
+                ConfiguredValues(files: server.files, programs: programs), connection, by: deadline)
             // A restart or reload by this agent has come meanwhile; it checks for itself.
             guard number == reloads, self.postmaster?.pid == postmaster.pid else { return }
             reloadWatch.last = read

@@ -68,7 +68,7 @@ extension LocalDatabase {
         Task {
             await time.sleep(until: time.now + .seconds(1))
             let deadline = time.now + .seconds(10)
-            let values = ConfiguredValues(server.files, programs)
+            let values = ConfiguredValues(files: server.files, programs: programs)
             do throws(SQLError) {
                 let found = try await RunningSettings.pendingRestart(
                     values, try await workConnection(by: deadline), by: deadline)

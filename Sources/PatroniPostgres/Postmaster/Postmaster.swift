@@ -29,23 +29,13 @@ package enum StopOutcome: Sendable, Hashable {
 }
 
 /// What a start needs to know.
-package struct PostmasterLaunch: Sendable, Hashable {
+package struct PostmasterLaunch: Sendable {
     package var dataDirectory: String
     var configurationFile: String
     /// GUCs for the command line, in order: `--name=value`.
     package var options: [(name: String, value: String)] = []
     /// The agent's environment unless given.
     package var environment = EnvironmentVariables.current
-
-    package static func == (left: Self, right: Self) -> Bool {
-        left.dataDirectory == right.dataDirectory && left.configurationFile == right.configurationFile
-            && left.options.elementsEqual(right.options, by: ==) && left.environment == right.environment
-    }
-
-    package func hash(into hasher: inout Hasher) {
-        hasher.combine(dataDirectory)
-        hasher.combine(configurationFile)
-    }
 
     var arguments: [String] {
         ["-D", dataDirectory, "--config-file=\(configurationFile)"] + options.map { "--\($0.name)=\($0.value)" }
@@ -72,12 +62,6 @@ package struct Postmaster: Sendable {
     package var pid: Int32 { process.pid }
     package var hasExited: Bool { process.hasExited }
 
-    init(_ dataDirectory: String, _ process: ProcessHandle, _ time: any TimeSource) {
-        self.dataDirectory = dataDirectory
-        self.process = process
-        self.time = time
-    }
-
     /// Starts a postmaster in a session of its own; it uses the agent's standard output and error until its log collector
     /// takes over (HA-312). Returns as soon as the process exists. `asPrimary`: fails when the lease of a primary is over.
     package static func start(
@@ -86,29 +70,25 @@ package struct Postmaster: Sendable {
     ) async throws(PostmasterError) -> Postmaster {
         let words = programs.prefix + [programs.path(.postgres)] + launch.arguments
         let permission = Permission.current
-        let result = await offPool { () -> Result<ProcessHandle, PostmasterError> in
+        let process = try await offPool { () throws(PostmasterError) -> ProcessHandle in
             guard let executable = Machine.findProgram(words[0]) else {
-                return .failure(PostmasterError("there is no program \(words[0]); is postgresql.bin_dir right?"))
+                throw PostmasterError("there is no program \(words[0]); is postgresql.bin_dir right?")
             }
-            var environment = launch.cleanEnvironment
-            let name = DurableFile.name(of: programs.path(.postgres))
-            switch PostmasterFile.read(launch.dataDirectory)?.owner(in: launch.dataDirectory, programName: name) {
-            case .postmaster(let pid): return .failure(PostmasterError("PostgreSQL is running already (pid \(pid))"))
-            case .unclear(let why): return .failure(PostmasterError("PostgreSQL was not started: \(why)"))
+            let (directory, name) = (launch.dataDirectory, programs.serverName)
+            switch PostmasterFile.read(directory)?.owner(in: directory, programName: name) {
+            case .postmaster(let pid): throw PostmasterError("PostgreSQL is running already (pid \(pid))")
+            case .unclear(let why): throw PostmasterError("PostgreSQL was not started: \(why)")
             case .nobody, .stranger, nil: break
             }
-            environment.merge(ignoringStalePid(in: launch.dataDirectory, programName: name)) { $1 }
+            let environment = launch.cleanEnvironment.merging(ignoringStalePid(in: directory, programName: name)) { $1 }
             if let refusal = permission.refusal(at: time.now, asPrimary: asPrimary) {
-                return .failure(PostmasterError("PostgreSQL was not started: \(refusal)"))
+                throw PostmasterError("PostgreSQL was not started: \(refusal)")
             }
             do throws(SpawnError) {
-                return .success(
-                    try DetachedProcess.start(executable, Array(words.dropFirst()), environment: environment))
-            } catch {
-                return .failure(PostmasterError(error.description))
-            }
+                return try DetachedProcess.start(executable, Array(words.dropFirst()), environment: environment)
+            } catch { throw PostmasterError(error.description) }
         }
-        return Postmaster(launch.dataDirectory, try result.get(), time)
+        return Postmaster(dataDirectory: launch.dataDirectory, process: process, time: time)
     }
 
     /// The environment in which PostgreSQL starts though the pid in a left over postmaster.pid still exists: as another
@@ -150,10 +130,11 @@ package struct Postmaster: Sendable {
         return status == .ready || status == .standby
     }
 
+    func status(by deadline: Moment) async -> PostmasterFile.Status? { await file(by: deadline)?.status }
+
     /// What postmaster.pid says, if it is this postmaster's.
-    func status(by deadline: Moment) async -> PostmasterFile.Status? {
-        let directory = dataDirectory
-        let file = await offPool(by: deadline) { () -> PostmasterFile? in PostmasterFile.read(directory) } ?? nil
-        return file?.pid == pid ? file?.status : nil
+    func file(by deadline: Moment) async -> PostmasterFile? {
+        let file = await offPool(by: deadline) { PostmasterFile.read(dataDirectory) } ?? nil
+        return file?.pid == pid ? file : nil
     }
 }

@@ -9,24 +9,14 @@ import PatroniPlatform
 /// have to live as long stands between the two. What it wrote there about settings, files and libraries it says once more when
 /// `postgres -C` checks them, which starts no server. What comes later stands in the file of the log collector.
 struct PostmasterFailure: Sendable {
-    private let launch: PostmasterLaunch
-    private let programs: PostgresPrograms
-    private let version: Int
-    private let formerList: FileStamp?
-    private let sharedOutput: String
-
-    /// `version`: the major one. `formerList`: ``logList(in:)`` from before the start; nil when the server is known to have got
-    /// as far as its log collector. `sharedOutput`: where the postmaster writes without a collector; it can be read if it is a file.
-    init(
-        _ launch: PostmasterLaunch, _ programs: PostgresPrograms, version: Int, formerList: FileStamp?,
-        sharedOutput: String = "/proc/self/fd/2"
-    ) {
-        self.launch = launch
-        self.programs = programs
-        self.version = version
-        self.formerList = formerList
-        self.sharedOutput = sharedOutput
-    }
+    let launch: PostmasterLaunch
+    let programs: PostgresPrograms
+    /// The major version.
+    let version: Int
+    /// ``logList(in:)`` from before the start; nil when the server is known to have got as far as its log collector.
+    let formerList: FileStamp?
+    /// Where the postmaster writes without a collector; it can be read if it is a file.
+    var sharedOutput = "/proc/self/fd/2"
 
     /// Changes when a log collector starts: it lists its files there.
     static func logList(in dataDirectory: String) async -> FileStamp? {
@@ -59,10 +49,8 @@ struct PostmasterFailure: Sendable {
     func settingsComplaint(by deadline: Moment) async -> String? {
         // From 15 on there are values that PostgreSQL only knows after it has loaded certificates and libraries.
         let setting = version < 15 ? "data_directory" : "shared_memory_size"
-        let directory = launch.dataDirectory
-        let name = DurableFile.name(of: programs.path(.postgres))
-        let environment = await offPool { () -> [String: String] in
-            Postmaster.ignoringStalePid(in: directory, programName: name)
+        let environment = await offPool {
+            Postmaster.ignoringStalePid(in: launch.dataDirectory, programName: programs.serverName)
         }
         let plain = ["--log_destination=stderr", "--log_line_prefix=", "--lc_messages=C"]
         let result = try? await programs.run(

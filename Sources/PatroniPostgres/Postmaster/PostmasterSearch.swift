@@ -21,7 +21,7 @@ extension Postmaster {
         let silence = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
         // A quick answer could otherwise win against a deadline that is over.
         guard time.now < deadline else { return .unclear(silence) }
-        let name = DurableFile.name(of: programs.path(.postgres))
+        let name = programs.serverName
         // The other half of the time is for the process table, which a dead disk doesn't hold up.
         let patience = time.now + (deadline - time.now) / 2
         var owner = await offPool(by: patience, time: time) { () -> PidOwner in
@@ -33,7 +33,7 @@ extension Postmaster {
         switch owner {
         case .postmaster(let pid):
             let process = await offPool { ProcessHandle(pid: pid) }
-            return process.map { .found(Postmaster(dataDirectory, $0, time)) } ?? .stopped
+            return process.map { .found(Postmaster(dataDirectory: dataDirectory, process: $0, time: time)) } ?? .stopped
         case .nobody, .stranger: return .stopped
         case .unclear(let why): return .unclear(why)
         case nil: return .unclear(silence)

@@ -130,7 +130,7 @@ extension Postmaster {
     static func terminateLeftovers(
         dataDirectory: String, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> Bool {
-        let name = DurableFile.name(of: programs.path(.postgres))
+        let name = programs.serverName
         // First the polite way, in which a process still cleans up.
         for (signal, patience) in [(SIGQUIT, Duration.milliseconds(300)), (SIGKILL, .seconds(60))] {
             let leftovers = await offPool { () -> [ProcessHandle]? in findLeftovers(dataDirectory, name) }

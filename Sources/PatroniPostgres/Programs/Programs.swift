@@ -94,6 +94,9 @@ package struct PostgresPrograms: Sendable, Hashable {
         return binDirectory.hasSuffix("/") ? binDirectory + name : binDirectory + "/" + name
     }
 
+    /// What the server's program is called, as its processes show it.
+    var serverName: String { DurableFile.name(of: path(.postgres)) }
+
     /// Runs one of PostgreSQL's programs. `english`: messages are parsed, so the locale is `C` (HA-322).
     package func run(
         _ program: PostgresProgram, _ arguments: [String], environment: [String: String] = [:], english: Bool = false,

@@ -41,33 +41,6 @@ struct HistoryArchiving: Sendable {
         /// The server has ended.
         var isGone: @Sendable () -> Bool
 
-        init(
-            wake: @escaping @Sendable () async -> Void, failing: @escaping @Sendable () async -> String?,
-            isGone: @escaping @Sendable () -> Bool
-        ) {
-            (self.wake, self.failing, self.isGone) = (wake, failing, isGone)
-        }
-
-        /// `local`: how this server is reached.
-        init(_ postmaster: Postmaster, _ local: ConnectionString, time: any TimeSource = SystemTime()) {
-            self.init(
-                wake: { try? postmaster.reload() },
-                failing: {
-                    let soon = time.now + .seconds(3)
-                    guard let connection = try? await SQLConnection.open(local, by: soon, time: time) else {
-                        return nil
-                    }
-                    let rows = try? await connection.query(Self.lastFailure, by: soon)
-                    await connection.close()
-                    return rows?.first?[0]
-                },
-                isGone: { postmaster.hasExited })
-        }
-
-        private static let lastFailure = """
-            SELECT last_failed_wal FROM pg_catalog.pg_stat_archiver
-            WHERE last_failed_time > COALESCE(last_archived_time, '-infinity')
-            """
     }
 
     private let files: ServerFiles
@@ -215,5 +188,18 @@ struct HistoryArchiving: Sendable {
         // PostgreSQL's rule: an exit code from 126 on, or a signal, means that the command itself has failed.
         guard let result, case .exited(let code) = result.ending, code <= 125 else { return nil }
         return code == 0 && isThere
+    }
+}
+
+extension HistoryArchiving.Archiver {
+    /// `local`: how this server is reached.
+    init(_ postmaster: Postmaster, _ local: ConnectionString, time: any TimeSource = SystemTime()) {
+        let lastFailure = """
+            SELECT last_failed_wal FROM pg_catalog.pg_stat_archiver
+            WHERE last_failed_time > COALESCE(last_archived_time, '-infinity')
+            """
+        wake = { try? postmaster.reload() }
+        failing = { try? await SQLConnection.ask(local, lastFailure, by: time.now + .seconds(3), time: time).first?[0] }
+        isGone = { postmaster.hasExited }
     }
 }

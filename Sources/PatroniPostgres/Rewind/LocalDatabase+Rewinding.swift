@@ -23,7 +23,7 @@ extension LocalDatabase {
         guard let server = try? await server() else {
             return .unknown("the version of the data directory is not known")
         }
-        let rewind = Rewind(server, programs, logger: log, time: time)
+        let rewind = Rewind(server: server, programs: programs, logger: log, time: time)
         guard let (position, isStopped) = await localPosition(rewind) else {
             return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
         }
@@ -76,7 +76,7 @@ extension LocalDatabase {
         from source: ServerAddress, unless obstacle: (Rewind, ServerAddress) async -> String?
     ) async -> RewindOutcome {
         guard let server = try? await server() else { return .notNow("the version of the data directory is not known") }
-        let rewind = Rewind(server, programs, logger: log, time: time)
+        let rewind = Rewind(server: server, programs: programs, logger: log, time: time)
         if let problem = await obstacle(rewind, source) { return .notNow(problem) }
         let outcome = await rewind.run(from: source) { await self.keepLoss(comparedWith: source, called: "\(source)") }
         recovery = nil

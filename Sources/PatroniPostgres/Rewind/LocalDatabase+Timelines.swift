@@ -66,7 +66,7 @@ extension LocalDatabase {
             """
         if let row = try? await workConnection(by: deadline).query(sql, by: deadline).first { return row[0] == "t" }
         guard let server = try? await server() else { return false }
-        return await ConfiguredValues(server.files, programs).archiveCommand(by: deadline) != nil
+        return await ConfiguredValues(files: server.files, programs: programs).archiveCommand(by: deadline) != nil
     }
 
     package func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {
@@ -74,9 +74,9 @@ extension LocalDatabase {
         guard let report = try? await reader.report(by: time.now + .seconds(5)),
             let segment = report.first(where: { $0.label == "Latest checkpoint's REDO WAL file" })?.value
         else { throw JobFailure("Cannot extract latest checkpoint's WAL file name") }
-        guard let command = await ConfiguredValues(server.files, programs).archiveCommand(by: deadline)
+        guard let command = await ConfiguredValues(files: server.files, programs: programs).archiveCommand(by: deadline)
         else { throw JobFailure("there is no archive_command any more") }
-        let archiving = WalArchiving(server.files, programs, logger: log)
+        let archiving = WalArchiving(files: server.files, programs: programs, logger: log)
         if let problem = await archiving.archive(segment, command, by: deadline) { throw JobFailure(problem) }
     }
 

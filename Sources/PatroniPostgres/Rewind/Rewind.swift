@@ -8,30 +8,18 @@ import PatroniPlatform
 struct Rewind: Sendable {
     let server: LocalServer
     let programs: PostgresPrograms
-    private let time: any TimeSource
     let logger: Logger
+    var time: any TimeSource = SystemTime()
 
-    init(
-        _ server: LocalServer, _ programs: PostgresPrograms, logger: Logger, time: any TimeSource = SystemTime()
-    ) {
-        self.server = server
-        self.programs = programs
-        self.logger = logger
-        self.time = time
+    private var values: ConfiguredValues { ConfiguredValues(files: server.files, programs: programs) }
+    private var archiving: WalArchiving {
+        WalArchiving(files: server.files, programs: programs, logger: logger, time: time)
     }
-
-    private var values: ConfiguredValues { ConfiguredValues(server.files, programs) }
+    var reader: ControlDataReader { ControlDataReader(dataDirectory: server.files.data, programs: programs) }
 
     /// WAL that waits for the archive may be lost afterwards.
     private func saveWaiting(by deadline: Moment) async {
-        await WalArchiving(server.files, programs, logger: logger, time: time)
-            .saveWaiting(await values.archive(by: min(deadline, time.now + .seconds(60))), by: deadline)
-    }
-
-    /// The tool is there, and the control data say that it can work (HA-232). The caller checks `use_pg_rewind`.
-    func isPossible(_ control: ControlData?, by deadline: Moment) async -> Bool {
-        guard control?.allowsRewind == true else { return false }
-        return (try? await programs.run(.rewind, ["--help"], by: deadline))?.isSuccess == true
+        await archiving.saveWaiting(await values.archive(by: min(deadline, time.now + .seconds(60))), by: deadline)
     }
 
     // MARK: finding out
@@ -88,14 +76,14 @@ struct Rewind: Sendable {
         guard case .dependsOnCheckpointEnd(let switchpoint) = verdict,
             case .formerPrimary(let timeline, let checkpoint) = local
         else { return verdict }
-        let end = await WalDump(server.files, programs).end(ofLastRecord: checkpoint, timeline, by: deadline)
+        let end = await WalDump(files: server.files, programs: programs).end(
+            ofLastRecord: checkpoint, timeline, by: deadline)
         return DivergenceCheck.judge(checkpointEnd: end, switchpoint: switchpoint)
     }
 
     /// Another database has diverged from this one in every way, and that must cost no data: `standby_cluster` may name the
     /// wrong server.
     private func foreign(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment) async -> String? {
-        let reader = ControlDataReader(dataDirectory: server.files.data, programs: programs)
         let problem: String
         do throws(ControlDataError) {
             let ours = try await reader.read(by: deadline).systemIdentifier
@@ -130,9 +118,8 @@ struct Rewind: Sendable {
         with leader: ServerAddress, mayRefuse: Bool = false, by deadline: Moment
     ) async -> String? {
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(source(leader), by: deadline, time: time)
-            let rows = try await connection.query("SELECT pg_catalog.pg_is_in_recovery()", by: deadline)
-            await connection.close()
+            let query = "SELECT pg_catalog.pg_is_in_recovery()"
+            let rows = try await SQLConnection.ask(source(leader), query, by: deadline, time: time)
             return rows.first?[0] == "f"
                 ? nil : "Leader is still in_recovery and therefore can't be used for rewind"
         } catch {
@@ -144,11 +131,9 @@ struct Rewind: Sendable {
         }
     }
 
-    /// The source's connection: the server that answers must be writable, even if names point elsewhere by now.
+    /// The connection to the source.
     func source(_ leader: ServerAddress) -> ConnectionString {
-        var connection = ConnectionString(to: leader, as: server.rewindUser, database: server.settings.database)
-        connection["target_session_attrs"] = "read-write"
-        return connection
+        server.connection(toLeader: leader, as: server.rewindUser)
     }
 
     // MARK: crash recovery
@@ -161,7 +146,7 @@ struct Rewind: Sendable {
             return "there is a backup_label: only an ordinary recovery can use it"
         }
         await saveWaiting(by: deadline)
-        await WalArchiving(server.files, programs, logger: logger, time: time).clearStatus()
+        await archiving.clearStatus()
         do throws(FileError) { try await ServerConfiguration(server).removeRecovery() } catch {
             return error.description
         }
@@ -174,10 +159,7 @@ struct Rewind: Sendable {
         var arguments = ["--single", "-D", data]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
         logger.info("running crash recovery in single user mode")
-        let name = DurableFile.name(of: programs.path(.postgres))
-        let environment = await offPool { () -> [String: String] in
-            Postmaster.ignoringStalePid(in: data, programName: name)
-        }
+        let environment = await offPool { Postmaster.ignoringStalePid(in: data, programName: programs.serverName) }
         do throws(ProgramError) {
             let result = try await programs.run(
                 .postgres, arguments + ["template1"], environment: environment, by: deadline)
@@ -236,10 +218,9 @@ struct Rewind: Sendable {
     ) async -> RewindOutcome {
         await saveWaiting(by: deadline)
         if let problem = await problem(with: leader, by: soon) { return .notNow(problem) }
-        let control = ControlDataReader(dataDirectory: server.files.data, programs: programs)
         // pg_rewind would try this itself, and fail on a server that was killed as a standby: single-user mode can't run one
         // (HA-243).
-        if (try? await control.read(by: soon))?.state.isUnclean == true,
+        if (try? await reader.read(by: soon))?.state.isUnclean == true,
             let problem = await recoverInSingleUserMode(by: deadline)
         {
             if Permission.current.isCalledOff || Task.isCancelled { return .cancelled }
@@ -282,15 +263,17 @@ struct Rewind: Sendable {
             logger.warning("Failed to rewind because primary \(leader) become unreachable")
         }
         // The attempt itself may have damaged the control file (HA-401).
-        let canTryAgain = (try? await control.read(by: soon))?.allowsRewind == true
+        let canTryAgain = (try? await reader.read(by: soon))?.allowsRewind == true
         return .failed(failure, isFinal: !canTryAgain)
     }
 
     /// What PostgreSQL has against its settings and files: those are to be mended, and the data must not be thrown away for them.
     private func settingsComplaint() async -> String? {
         let launch = PostmasterLaunch(dataDirectory: server.files.data, configurationFile: server.files.configuration)
-        return await PostmasterFailure(launch, programs, version: server.version / 10000, formerList: nil)
-            .settingsComplaint(by: soon)
+        return await PostmasterFailure(
+            launch: launch, programs: programs, version: server.version / 10000, formerList: nil
+        )
+        .settingsComplaint(by: soon)
     }
 
     /// pg_rewind compares only the timelines in both control data, and leaves everything as it is when they are the same.

@@ -8,17 +8,8 @@ import PatroniPlatform
 struct WalArchiving: Sendable {
     let files: ServerFiles
     let programs: PostgresPrograms
-    private let logger: Logger
-    private let time: any TimeSource
-
-    init(
-        _ files: ServerFiles, _ programs: PostgresPrograms, logger: Logger, time: any TimeSource = SystemTime()
-    ) {
-        self.files = files
-        self.programs = programs
-        self.logger = logger
-        self.time = time
-    }
+    let logger: Logger
+    var time: any TimeSource = SystemTime()
 
     /// Longer than a working archive takes with segments of the usual size.
     var patience: Duration = .seconds(20)

@@ -7,11 +7,6 @@ struct WalDump: Sendable {
     let files: ServerFiles
     let programs: PostgresPrograms
 
-    init(_ files: ServerFiles, _ programs: PostgresPrograms) {
-        self.files = files
-        self.programs = programs
-    }
-
     /// Where the last record of the WAL ends; nil when the record at `position` is not the last, or can't be read (HA-237).
     func end(ofLastRecord position: LSN, _ timeline: Timeline, by deadline: Moment) async -> LSN? {
         let arguments = ["--path=\(files.wal)", "-t", "\(timeline)", "-s", "\(position)", "-n", "2"]

@@ -80,10 +80,8 @@ extension LocalDatabase {
 
     package func checkpoint(by deadline: Moment) async throws(JobFailure) {
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(
-                reaching.localConnection(.patroni, statementTimeout: false), by: deadline, time: time)
-            _ = try await connection.query("CHECKPOINT", by: deadline)
-            await connection.close()
+            let local = reaching.localConnection(.patroni, statementTimeout: false)
+            try await SQLConnection.ask(local, "CHECKPOINT", by: deadline, time: time)
         } catch { throw JobFailure(error.description) }
     }
 

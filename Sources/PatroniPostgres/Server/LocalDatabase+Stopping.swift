@@ -40,10 +40,8 @@ extension LocalDatabase {
         guard mode == .immediate else { return try await watchEnd(of: server, mode, by: deadline) }
         // In a task of its own: the server has to end even if the job is called off, and in a job that was called off no wait
         // lasts, so the server would be killed at once.
-        let end = Task { () -> Result<Void, JobFailure> in
-            do throws(JobFailure) { return .success(try await watchEnd(of: server, mode, by: deadline)) } catch {
-                return .failure(error)
-            }
+        let end = Task {
+            await Result.of { () async throws(JobFailure) in try await watchEnd(of: server, mode, by: deadline) }
         }
         try await end.value.get()
     }

@@ -122,11 +122,9 @@ extension LocalDatabase {
         if copy.slots.isEmpty { throw JobFailure("\(leader.name) has none of the logical slots") }
         try await stop(.fast, by: nil)
         let (directory, slots) = (settings.dataDirectory, copy)
-        let failure = await offPool { () -> FileError? in
-            do throws(FileError) { try slots.write(dataDirectory: directory) } catch { return error }
-            return nil
-        }
-        if let failure { log.error("logical slots could not be put in place: \(failure)") }
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in try slots.write(dataDirectory: directory) }
+        } catch { log.error("logical slots could not be put in place: \(error)") }
         slotReadiness.forget(names)
         do throws(JobFailure) {
             try await start(.standby(upstream), timeout: settings.startTimeout)

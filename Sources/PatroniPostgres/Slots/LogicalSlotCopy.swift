@@ -59,12 +59,10 @@ struct LogicalSlotCopy: Sendable, Hashable {
         _ leader: Endpoint, _ query: String, about names: [String], _ server: LocalServer, by deadline: Moment,
         _ time: any TimeSource
     ) async throws(SQLError) -> [SQLRow] {
-        var source = ConnectionString(to: leader, as: server.rewindUser, database: server.settings.database)
-        source["target_session_attrs"] = "read-write"
-        let connection = try await SQLConnection.open(source, by: deadline, time: time)
-        defer { Task { await connection.close() } }
+        let source = server.connection(toLeader: ServerAddress(leader), as: server.rewindUser)
         // Slot names are lower-case words, so they need no quotes.
-        return try await connection.query(query, ["{" + names.joined(separator: ",") + "}"], by: deadline)
+        let list = "{" + names.joined(separator: ",") + "}"
+        return try await SQLConnection.ask(source, query, [list], by: deadline, time: time)
     }
 
     /// Puts the slots into the data directory of a stopped server. Blocking.

@@ -13,22 +13,13 @@ extension SlotKeeper {
         by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> [String] {
         // PostgreSQL asks for the leader's slots as this user and in this database.
-        var source = ConnectionString(
-            to: leader, as: server.settings.replication, database: server.settings.database)
-        source["target_session_attrs"] = "read-write"
-        let there = try await SQLConnection.open(source, by: deadline, time: time)
-        let found: [SQLRow]
-        do throws(SQLError) {
-            found = try await there.query(
-                """
-                SELECT slot_name FROM pg_catalog.pg_replication_slots AS slot
-                WHERE slot_name = ANY($1::name[]) AND pg_catalog.to_jsonb(slot)->>'failover' = 'true'
-                """, ["{" + names.joined(separator: ",") + "}"], by: deadline)
-        } catch {
-            await there.close()
-            throw error
-        }
-        await there.close()
+        let source = server.connection(toLeader: ServerAddress(leader), as: server.settings.replication)
+        let found = try await SQLConnection.ask(
+            source,
+            """
+            SELECT slot_name FROM pg_catalog.pg_replication_slots AS slot
+            WHERE slot_name = ANY($1::name[]) AND pg_catalog.to_jsonb(slot)->>'failover' = 'true'
+            """, ["{" + names.joined(separator: ",") + "}"], by: deadline, time: time)
         var dropped: [String] = []
         for name in found.compactMap({ $0[0] }) {
             let rows = try await connection.query(

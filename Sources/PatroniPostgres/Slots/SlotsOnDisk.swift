@@ -9,10 +9,9 @@ struct SlotsOnDisk: Sendable, Hashable {
     /// Slots of a database, in alphabetical order.
     var logical: [String] = []
 
-    init(count: Int = 0, logical: [String] = []) {
-        self.count = count
-        self.logical = logical
-    }
+}
+
+extension SlotsOnDisk {
 
     /// Temporary ones go at the start. Blocking.
     init(_ dataDirectory: String) {

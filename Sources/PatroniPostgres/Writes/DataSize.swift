@@ -33,10 +33,9 @@ actor DataSize {
     private func measure(_ settings: PostgresSettings, within limit: Duration) async -> Bool {
         let deadline = time.now + limit
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(settings.localConnection(.restAPI), by: deadline, time: time)
-            let row = try await connection.query(Self.question, by: deadline).first
-            await connection.close()
-            size = row?["size"].flatMap { Int64($0) }.map(ByteCount.init(_:)) ?? size
+            let local = settings.localConnection(.restAPI)
+            let row = try await SQLConnection.ask(local, Self.question, by: deadline, time: time).first
+            size = row?.int("size").map(ByteCount.init(_:)) ?? size
             return true
         } catch { return false }
     }

@@ -7,17 +7,12 @@ import PatroniPlatform
 /// One trial: a new session, its settings, and a message in the WAL that means nothing to anything that reads it, or instead of
 /// that a look at the commits of others.
 struct WriteTrial: Sendable {
-    private let settings: PostgresSettings
-    private let time: any TimeSource
+    let settings: PostgresSettings
+    var time: any TimeSource = SystemTime()
 
     /// Longer than a healthy server needs for anything of this, shorter than the session's `statement_timeout`, which would
     /// report a commit that no standby has confirmed as done.
     private static let patience: Duration = .milliseconds(1500)
-
-    init(_ settings: PostgresSettings, time: any TimeSource = SystemTime()) {
-        self.settings = settings
-        self.time = time
-    }
 
     /// Nil: the server is no primary.
     func report(_ kind: WriteTrialKind = .writing, by deadline: Moment) async -> WriteReport? {
