@@ -58,7 +58,6 @@ package struct FlightRecordSettings: Sendable, Equatable {
 
     static let suffix = ".flight.jsonl"
 
-    package init(path: String) { self.path = path }
 }
 
 /// `restapi` (CFG-066 to CFG-081).
@@ -326,10 +325,6 @@ package struct ServiceDomain: Sendable, Equatable {
     /// Distinguishes clusters of one domain: `_etcd-client-SUFFIX._tcp`.
     package var suffix: String?
 
-    package init(name: String, suffix: String? = nil) {
-        self.name = name
-        self.suffix = suffix
-    }
 }
 
 /// `embedded`: one SQLite file shared by the members on one machine.

@@ -7,14 +7,8 @@ package struct KubernetesSettings: Sendable, Equatable {
     /// A port of the leader's endpoint.
     package struct Port: Sendable, Equatable {
         package var name: String?
-        package var port: Int
+        package var port = 5432
         package var protocolName: String?
-
-        package init(name: String? = nil, port: Int = 5432, protocolName: String? = nil) {
-            self.name = name
-            self.port = port
-            self.protocolName = protocolName
-        }
     }
 
     /// The object that holds the leader key.

@@ -19,21 +19,12 @@ package struct ZooKeeperSettings: Sendable, Equatable {
 
         package static let everybody = Grant(rights: 31, scheme: "world", name: "anyone")
 
-        package init(rights: Int32, scheme: String, name: String) {
-            self.rights = rights
-            self.scheme = scheme
-            self.name = name
-        }
     }
 
     package struct Login: Sendable, Hashable {
         package var scheme: String
         package var secret: String
 
-        package init(scheme: String, secret: String) {
-            self.scheme = scheme
-            self.secret = secret
-        }
     }
 
     package var servers: Servers
@@ -52,11 +43,6 @@ package struct ExhibitorSettings: Sendable, Equatable {
     package var port: Int
     package var pollInterval: Duration
 
-    package init(hosts: [String], port: Int, pollInterval: Duration = .seconds(300)) {
-        self.hosts = hosts
-        self.port = port
-        self.pollInterval = pollInterval
-    }
 }
 
 extension ZooKeeperSettings {

@@ -2,12 +2,12 @@
 // Facts: DCS-074, DCS-078, CFG-140, CFG-141.
 
 import Logging
-import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
+@testable import PatroniConfiguration
 @testable import PatroniDCS
 
 @Suite("etcd by SRV records", .fewAtATime) struct EtcdDiscoveryTests {

@@ -2,7 +2,6 @@
 // Facts: CFG-164, DCS-143.
 
 import Logging
-import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
@@ -11,6 +10,7 @@ import Synchronization
 import TestSupport
 import Testing
 
+@testable import PatroniConfiguration
 @testable import PatroniDCS
 
 /// Answers the one question that Exhibitor is asked.

@@ -3,7 +3,6 @@
 // Facts: CFG-158, CFG-159, CFG-160, CFG-162, CFG-163, DCS-129, DCS-132, DCS-133, DCS-135, DCS-138, DCS-139, DCS-142.
 
 import Glibc
-import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
@@ -11,6 +10,7 @@ import PatroniPorts
 import TestSupport
 import Testing
 
+@testable import PatroniConfiguration
 @testable import PatroniDCS
 @testable import PatroniKeys
 
