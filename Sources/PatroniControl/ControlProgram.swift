@@ -51,11 +51,7 @@ package enum ControlProgram {
             let session = ControlSession(
                 terminal: terminal, configuration: try configuration(command.patronictl, environment, logger),
                 logger: logger)
-            do throws(ControlError) { try await command.execute(session) } catch {
-                await session.close()
-                throw error
-            }
-            await session.close()
+            try await session.run(command)
             return 0
         } catch {
             if bootstrapsLog { LogSystem.flush(within: .seconds(1)) }
@@ -113,19 +109,16 @@ package enum ControlProgram {
                 "Provided config file \(path) not existing or no read rights."
                     + " Check the -c/--config-file parameter")
         }
+        let local: LocalConfiguration
         do throws(ConfigurationError) {
-            let local = try ConfigurationLoader(path: path, environment: environment).load(allowsNothing: true)
-            for warning in local.warnings { logger.warning("\(warning)") }
-            var tree = local.values
-            if let url = options.storeURL ?? environment["DCS_URL"] {
-                do throws(ControlError) { tree = try StoreAddress.apply(url, to: tree) } catch {
-                    throw ConfigurationError(String((error.message ?? "").dropFirst("Error: ".count)))
-                }
-            }
+            local = try ConfigurationLoader(path: path, environment: environment).load(allowsNothing: true)
+        } catch { throw .failed(error.description) }
+        for warning in local.warnings { logger.warning("\(warning)") }
+        var tree = local.values
+        if let url = options.storeURL ?? environment["DCS_URL"] { tree = try StoreAddress.apply(url, to: tree) }
+        do throws(ConfigurationError) {
             return try ControlConfiguration(local: tree, insecure: options.insecure)
-        } catch {
-            throw .failed(error.description)
-        }
+        } catch { throw .failed(error.description) }
     }
 
     private static func defaultFile(_ environment: [String: String]) -> String {

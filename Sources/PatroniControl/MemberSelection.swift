@@ -66,15 +66,14 @@ struct MemberSelection {
         if isForced { return }
         let names = members.map(\.name.text).joined(separator: ", ")
         guard let schedule else {
-            if try await session.terminal.confirm("Are you sure you want to \(action) members \(names)?") { return }
-            throw .failed("Aborted \(action)")
+            let question = "Are you sure you want to \(action) members \(names)?"
+            return try await session.terminal.require(question, else: "Aborted \(action)")
         }
         let question =
             whatIsPending
             ? "The nodes needing a restart will be identified at the scheduled time, and might be different from the"
                 + " ones showing pending restart right now. Is this fine?"
             : "Are you sure you want to schedule \(action) of members \(names) at \(schedule.shown)?"
-        if try await session.terminal.confirm(question) { return }
-        throw .failed("Aborted scheduled \(action)")
+        try await session.terminal.require(question, else: "Aborted scheduled \(action)")
     }
 }

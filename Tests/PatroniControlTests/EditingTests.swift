@@ -63,9 +63,10 @@ import Testing
         let page: JSONObject = ["at": "2033-05-18T03:33:30+00:00", "recent": []]
         var present = page
         present["last_failure"] = .some(.null)
-        #expect(TrialOfChange.Undoer(WhyReport.Answer("old", .page(.object(page))), at: now) == nil)
-        #expect(TrialOfChange.Undoer(WhyReport.Answer("patroni", .keepsNoRecord), at: now) == nil)
-        let undoer = try #require(TrialOfChange.Undoer(WhyReport.Answer("new", .page(.object(present))), at: now))
+        #expect(TrialOfChange.Undoer(WhyReport.Answer(member: "old", kind: .page(.object(page))), at: now) == nil)
+        #expect(TrialOfChange.Undoer(WhyReport.Answer(member: "patroni", kind: .keepsNoRecord), at: now) == nil)
+        let undoer = try #require(
+            TrialOfChange.Undoer(WhyReport.Answer(member: "new", kind: .page(.object(present))), at: now))
         #expect(undoer.clockAhead == .seconds(10))
 
         let time = try #require(TimeToConfirm(argument: "5m"))

@@ -28,10 +28,10 @@ import Testing
 
     @Test func `the member that took over tells, the others are named`() {
         let report = report([
-            .init("alpha", .unreachable("connection refused")),
-            .init("beta", page(story("beta", .following("alpha"), .leading, 7))),
-            .init("delta", .keepsNoRecord),
-            .init("gamma", page(story("gamma", .following("alpha"), .following("beta"), 8))),
+            .init(member: "alpha", kind: .unreachable("connection refused")),
+            .init(member: "beta", kind: page(story("beta", .following("alpha"), .leading, 7))),
+            .init(member: "delta", kind: .keepsNoRecord),
+            .init(member: "gamma", kind: page(story("gamma", .following("alpha"), .following("beta"), 8))),
         ])
         #expect(
             report.text(zone: { _ in 0 }) == """
@@ -54,26 +54,26 @@ import Testing
             "recent": [], "last_leader_change": story("beta", .following("alpha"), .leading, 7),
             "sealed_failover": ["possible": false, "obstacle": "it rains"],
         ]
-        let text = report([.init("beta", .page(page))]).text(zone: { _ in 0 })
+        let text = report([.init(member: "beta", kind: .page(page))]).text(zone: { _ in 0 })
         #expect(text.hasSuffix("\nSealed failover, which doesn't wait for the lease, is not possible: it rains.\n"))
     }
 
     @Test func `when the leader can't be asked, who follows it tells`() {
         let report = report(
             [
-                .init("alpha", page(story("alpha", nil, .leading, 1))),
-                .init("beta", page(story("beta", .following("alpha"), .following("gamma"), 5))),
-                .init("gamma", .unreachable("no answer")),
+                .init(member: "alpha", kind: page(story("alpha", nil, .leading, 1))),
+                .init(member: "beta", kind: page(story("beta", .following("alpha"), .following("gamma"), 5))),
+                .init(member: "gamma", kind: .unreachable("no answer")),
             ], leader: "gamma")
         #expect(report.text(zone: { _ in 0 }).hasPrefix("beta follows gamma after alpha"))
     }
 
     @Test func `an earlier leader's story is not told as the present one's`() {
-        let old = WhyReport.Answer("alpha", page(story("alpha", .following("beta"), .leading, 90)))
-        let unknown = report([old, .init("beta", .unreachable("no answer"))]).text(zone: { _ in 0 })
+        let old = WhyReport.Answer(member: "alpha", kind: page(story("alpha", .following("beta"), .leading, 90)))
+        let unknown = report([old, .init(member: "beta", kind: .unreachable("no answer"))]).text(zone: { _ in 0 })
         #expect(unknown.hasPrefix("Nobody who could be asked has seen how beta became the leader.\n"))
         // By alpha's clock, which is ahead, its own takeover was the later one.
-        let known = report([old, .init("beta", page(story("beta", .following("alpha"), .leading, 7)))])
+        let known = report([old, .init(member: "beta", kind: page(story("beta", .following("alpha"), .leading, 7)))])
         #expect(known.text(zone: { _ in 0 }).hasPrefix("beta became the leader after alpha"))
     }
 
@@ -81,16 +81,17 @@ import Testing
         let election: JSON = [
             "members": [["name": "alpha", "text": "alpha does not answer"], ["name": "beta", "text": "beta waits"]]
         ]
-        let report = report([.init("beta", page(.null, nobody: election))], leader: nil)
+        let report = report([.init(member: "beta", kind: page(.null, nobody: election))], leader: nil)
         let text = report.text(zone: { _ in 0 })
-        #expect(text.hasPrefix("Nobody leads batman.\n  as beta sees it:\n    alpha does not answer\n    beta waits\n"))
+        #expect(
+            text.hasPrefix("Nobody leads batman.\n  as beta sees it:\n    alpha does not answer\n    beta waits\n"))
         #expect(text.contains("Nobody who could be asked has seen a change of leader."))
     }
 
     @Test func `one member tells its last change, and the last change of leader`() {
         let restart = story("beta", .leading, .leading, 50)
         let report = report(
-            [.init("beta", page(restart, story("beta", .following("alpha"), .leading, 7)))], one: true)
+            [.init(member: "beta", kind: page(restart, story("beta", .following("alpha"), .leading, 7)))], one: true)
         let text = report.text(zone: { _ in 0 })
         #expect(text.hasPrefix("beta is the leader again"))
         #expect(text.contains("\n\nbeta became the leader after alpha"))

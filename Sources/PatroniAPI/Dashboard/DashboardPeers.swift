@@ -13,27 +13,20 @@ struct DashboardPeers {
     func ask(
         _ members: [Member], leader: MemberName?, known: [MemberName: MemberAnswer], withStories: Bool
     ) async -> [MemberName: MemberAnswer] {
-        await withTaskGroup(of: (MemberName, MemberAnswer).self) { group in
-            for member in members {
-                group.addTask {
-                    let old = known[member.name]
-                    async let page = backend.page("patroni", of: member)
-                    async let why = withStories ? backend.page("why", of: member) : nil
-                    var answer = MemberAnswer(status: .silent("does not answer"))
-                    if let page = await page, page.object != nil { answer.status = .page(page) }
-                    if member.name == leader || answer.takesWrites {
-                        answer.writes = WriteReport(json: await backend.page("writes", of: member))
-                    }
-                    let story = await why
-                    answer.why = story?["recent"] == nil ? old?.why : story
-                    answer.clockAhead =
-                        story.flatMap { MemberAnswer.clockAhead(in: $0, of: time.wallTime) } ?? old?.clockAhead ?? .zero
-                    return (member.name, answer)
-                }
+        await members.askAll { member in
+            let old = known[member.name]
+            async let page = backend.page("patroni", of: member)
+            async let why = withStories ? backend.page("why", of: member) : nil
+            var answer = MemberAnswer(status: .silent("does not answer"))
+            if let page = await page, page.object != nil { answer.status = .page(page) }
+            if member.name == leader || answer.takesWrites {
+                answer.writes = WriteReport(json: await backend.page("writes", of: member))
             }
-            var answers: [MemberName: MemberAnswer] = [:]
-            for await (name, answer) in group { answers[name] = answer }
-            return answers
+            let story = await why
+            answer.why = story?["recent"] == nil ? old?.why : story
+            answer.clockAhead =
+                story.flatMap { MemberAnswer.clockAhead(in: $0, of: time.wallTime) } ?? old?.clockAhead ?? .zero
+            return answer
         }
     }
 }

@@ -69,11 +69,8 @@ private struct ClusterRoleChange {
         if view.cluster.leaderMember?.role == wanted { throw .failed("Cluster is already in the required state") }
         session.terminal.echo("Current cluster topology")
         session.showMembers(view)
-        if !isForced,
-            try await !session.terminal.confirm("Are you sure you want to \(stem)e \(scope) cluster?")
-        {
-            throw .failed("Aborted cluster \(stem)ion")
-        }
+        let question = "Are you sure you want to \(stem)e \(scope) cluster?"
+        if !isForced { try await session.terminal.require(question, else: "Aborted cluster \(stem)ion") }
         try await order(view, session)
         session.showMembers(try await watch(leader, session))
     }

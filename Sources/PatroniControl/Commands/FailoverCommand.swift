@@ -123,7 +123,7 @@ private struct LeaderChange {
             !view.cluster.sync.contains(MemberName(candidate))
         else { return }
         let question = "Are you sure you want to failover to the asynchronous node \(candidate)?"
-        if try await !session.terminal.confirm(question) { throw .failed("Aborting failover") }
+        try await session.terminal.require(question, else: "Aborting failover")
     }
 
     private func schedule(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) -> ScheduledTime? {
@@ -147,8 +147,8 @@ private struct LeaderChange {
         let question =
             schedule.map { "schedule switchover of cluster \(scope) at \($0.iso)" }
             ?? "\(kind.rawValue) cluster \(scope)"
-        if try await session.terminal.confirm("Are you sure you want to \(question)\(demotion)?") { return }
-        throw .failed(schedule == nil ? "Aborting \(kind.rawValue)" : "Aborting scheduled \(kind.rawValue)")
+        let refusal = schedule == nil ? "Aborting \(kind.rawValue)" : "Aborting scheduled \(kind.rawValue)"
+        try await session.terminal.require("Are you sure you want to \(question)\(demotion)?", else: refusal)
     }
 
     /// Asks the leader's REST API, or the candidate's when there is no leader; falls back to the store.

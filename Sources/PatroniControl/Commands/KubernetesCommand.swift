@@ -5,6 +5,7 @@ import ArgumentParser
 import PatroniConfiguration
 import PatroniCore
 import PatroniDCS
+import PatroniPlatform
 
 struct KubernetesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -36,24 +37,16 @@ struct MigrateLabelsCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let scope = try session.scope(clusterName)
-        let api: KubernetesOperator
+        let configuration = session.configuration.storeConfiguration(
+            scope: scope, group: session.configuration.citus?.group)
         do throws(StoreFailure) {
-            guard
-                let found = try KubernetesOperator(
-                    session.configuration.storeConfiguration(scope: scope, group: session.configuration.citus?.group),
-                    time: session.time, logger: session.logger)
-            else { throw StoreFailure(.denied, "the configuration has no section kubernetes") }
-            api = found
-        } catch {
-            throw .failed(error.explanation)
-        }
-        do throws(StoreFailure) {
-            try await migrate(api, session)
-        } catch {
+            guard let api = try KubernetesOperator(configuration, time: session.time, logger: session.logger) else {
+                throw StoreFailure(.denied, "the configuration has no section kubernetes")
+            }
+            let result = await Result.of { () async throws(StoreFailure) in try await migrate(api, session) }
             await api.close()
-            throw .failed(error.explanation)
-        }
-        await api.close()
+            try result.get()
+        } catch { throw .failed(error.explanation) }
     }
 
     private func migrate(_ api: KubernetesOperator, _ session: ControlSession) async throws(StoreFailure) {

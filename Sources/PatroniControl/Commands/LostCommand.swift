@@ -92,8 +92,6 @@ struct LostReport {
     private(set) var answers = 0
     private(set) var complaints: [String] = []
 
-    init(history: [TimelineHistory.Row]) { self.history = history }
-
     enum Answer {
         case tails([LostTail])
         case complaint(String)
@@ -115,10 +113,8 @@ struct LostReport {
         case .tsv: return table(zone, "; ").machineText(format, leavesOutEmpty: false)
         case .pretty: break
         }
-        var text = tails.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
-        let notes = self.notes
-        if !notes.isEmpty { text += notes.map { $0 + "\n" }.joined() }
-        return text
+        let text = tails.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
+        return text + notes.map { $0 + "\n" }.joined()
     }
 
     /// `separator`: between two tables of one cell.

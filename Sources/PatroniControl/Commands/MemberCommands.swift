@@ -9,9 +9,8 @@ import PatroniPorts
 
 extension ControlSession {
     /// Prints one line about an answer; returns whether the request succeeded.
-    func report(
-        _ answer: HTTPAnswer, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false
-    ) -> Bool {
+    @discardableResult
+    func report(_ answer: HTTPAnswer, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false) -> Bool {
         if answer.status >= 400 {
             terminal.echo("Failed: \(action) for member \(member.name), status code=\(answer.status), (\(answer.text))")
             return false
@@ -90,7 +89,7 @@ struct FlushCommand: ControlCommand {
         for member in members {
             if member.scheduledRestart != nil {
                 let answer = try await session.demand(.delete, "restart", to: member)
-                _ = session.report(answer, "flush scheduled restart", member)
+                session.report(answer, "flush scheduled restart", member)
             } else {
                 session.terminal.echo("No scheduled restart for member \(member.name)")
             }

@@ -90,12 +90,7 @@ private struct CopyUnderway {
     let member: Member
     /// The member's last failure before this request.
     let known: JSON?
-    private var idleLooks = 0
-
-    init(member: Member, known: JSON?) {
-        self.member = member
-        self.known = known
-    }
+    var idleLooks = 0
 
     /// A member whose copy failed tries again at once, so its state alone may never show the failure.
     mutating func look(_ session: ControlSession) async throws(ControlError) -> Progress {
@@ -120,8 +115,7 @@ private struct CopyUnderway {
 extension ControlSession {
     /// Size and time of a new copy; nil when the leader can't tell.
     fileprivate func copyCost(_ leader: Member) async -> String? {
-        guard let answer = try? await send(.get, "writes", to: leader, within: .seconds(3)) else { return nil }
-        return WriteReport(json: answer.json)?.dataSize.map(CopyAdvice.cost)
+        WriteReport(json: await page("writes", of: leader, within: .seconds(3)))?.dataSize.map(CopyAdvice.cost)
     }
 
     /// The member's last failed task; nil when the member can't tell, as Patroni's can't.

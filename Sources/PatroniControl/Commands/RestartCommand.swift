@@ -82,14 +82,14 @@ struct RestartCommand: ControlCommand {
     private func restart(_ member: Member, _ body: JSONObject, _ session: ControlSession) async throws(ControlError) {
         if body["schedule"] != nil, force.isForced, member.scheduledRestart != nil {
             let answer = try await session.demand(.delete, "restart", to: member)
-            _ = session.report(answer, "flush scheduled restart", member, isSilentOnSuccess: true)
+            session.report(answer, "flush scheduled restart", member, isSilentOnSuccess: true)
         }
         let answer = try await session.demand(.post, "restart", to: member, body: body, within: .seconds(3600))
         switch answer.status {
         case 200: session.terminal.echo("Success: restart on member \(member.name)")
         case 202: session.terminal.echo("Success: restart scheduled on member \(member.name)")
         case 409: session.terminal.echo("Failed: another restart is already scheduled on member \(member.name)")
-        default: _ = session.report(answer, "restart", member)
+        default: session.report(answer, "restart", member)
         }
     }
 }

@@ -51,11 +51,12 @@ extension ControlSession {
     func why(_ member: Member) async -> WhyReport.Answer {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "why", to: member, within: .seconds(5))
-            let page = answer.json
-            guard page?["recent"] != nil else { return WhyReport.Answer(member.name, .keepsNoRecord) }
-            return WhyReport.Answer(member.name, .page(page ?? .null))
+            guard let page = answer.json, page["recent"] != nil else {
+                return WhyReport.Answer(member: member.name, kind: .keepsNoRecord)
+            }
+            return WhyReport.Answer(member: member.name, kind: .page(page))
         } catch {
-            return WhyReport.Answer(member.name, .unreachable("\(error)"))
+            return WhyReport.Answer(member: member.name, kind: .unreachable("\(error)"))
         }
     }
 }
@@ -72,11 +73,6 @@ struct WhyReport: Sendable {
 
         var member: MemberName
         var kind: Kind
-
-        init(_ member: MemberName, _ kind: Kind) {
-            self.member = member
-            self.kind = kind
-        }
 
         var page: JSON? { if case .page(let page) = kind { page } else { nil } }
         var lastChange: Story? { Story(json: page?["last_change"]) }

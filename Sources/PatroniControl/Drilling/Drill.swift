@@ -19,10 +19,7 @@ struct Drill {
         let writer = DrillWriter(target, table: table, time: time)
         _ = try await writer.ask("CREATE TABLE \(table) (row bigint PRIMARY KEY)", within: .zero)
         let writing = Task { await writer.run() }
-        let result: Result<DrillReport, ControlError>
-        do throws(ControlError) {
-            result = .success(try await measure(writer, cluster))
-        } catch { result = .failure(error) }
+        let result = await Result.of { () async throws(ControlError) in try await measure(writer, cluster) }
         writer.end()
         await writing.value
         guard var report = try? result.get() else {

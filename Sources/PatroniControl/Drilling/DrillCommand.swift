@@ -52,11 +52,8 @@ struct DrillCommand: ControlCommand {
         let (forecast, _) = try await foresee(scope, session)
         for line in forecast.lines { session.terminal.complain(line) }
         let when = schedule.map { " at \($0.shown)" } ?? " now"
-        if !force.isForced,
-            try await !session.terminal.confirm("Are you sure you want a \(kind.rawValue) of \(scope)\(when)?")
-        {
-            throw .failed("Aborted drill")
-        }
+        let question = "Are you sure you want a \(kind.rawValue) of \(scope)\(when)?"
+        if !force.isForced { try await session.terminal.require(question, else: "Aborted drill") }
         if let schedule { await session.time.sleep(until: session.time.now + (schedule.time - session.now)) }
         // The cluster may have changed while the command waited.
         let (last, live) = try await foresee(scope, session)

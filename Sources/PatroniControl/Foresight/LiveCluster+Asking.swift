@@ -2,19 +2,13 @@
 
 import PatroniCore
 import PatroniHTTP
+import PatroniPlatform
 import PatroniPorts
 
 extension ControlSession {
     func live(_ scope: String, _ group: Int?) async throws(ControlError) -> LiveCluster {
         let view = try await cluster(scope, group)
-        let reports = await withTaskGroup(of: (MemberName, MemberReport?).self) { group in
-            for member in view.cluster.members {
-                group.addTask { (member.name, await self.report(of: member)) }
-            }
-            var found: [MemberName: MemberReport] = [:]
-            for await (name, report) in group { found[name] = report }
-            return found
-        }
+        let reports = await view.cluster.members.askAll { await self.report(of: $0) }.compactMapValues(\.self)
         return try live(view, reports, group)
     }
 
@@ -35,9 +29,6 @@ extension ControlSession {
     }
 
     private func report(of member: Member) async -> MemberReport? {
-        guard let answer = try? await send(.get, "patroni", to: member, within: .seconds(3)),
-            let page = answer.json
-        else { return nil }
-        return MemberReport(statusPage: page)
+        await page("patroni", of: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
     }
 }

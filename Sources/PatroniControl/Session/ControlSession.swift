@@ -57,16 +57,12 @@ final class ControlSession: Sendable {
         }
     }
 
-    private func groups(_ scope: String) throws(ControlError) -> any GroupStore {
+    private func groups(_ scope: String) throws(StoreFailure) -> any GroupStore {
         if let store = groups.withLock({ $0[scope] }) { return store }
-        do throws(StoreFailure) {
-            let store = try StoreFactory.groups(
-                configuration: configuration.storeConfiguration(scope: scope, group: nil), time: time, logger: logger)
-            groups.withLock { $0[scope] = store }
-            return store
-        } catch {
-            throw .failed(error.explanation)
-        }
+        let store = try StoreFactory.groups(
+            configuration: configuration.storeConfiguration(scope: scope, group: nil), time: time, logger: logger)
+        groups.withLock { $0[scope] = store }
+        return store
     }
 
     /// Without a group all groups, if the configuration is that of a Citus cluster (CTL-015).
@@ -87,9 +83,8 @@ final class ControlSession: Sendable {
     }
 
     private func allGroups(_ scope: String) async throws(ControlError) -> ClusterView {
-        let store = try groups(scope)
         do throws(StoreFailure) {
-            var workers = try await store.readGroups(by: deadline())
+            var workers = try await groups(scope).readGroups(by: deadline())
             let coordinator = workers.removeValue(forKey: CitusGroup.coordinator) ?? Cluster()
             return ClusterView(scope: scope, cluster: coordinator, part: .all(workers: workers))
         } catch {
@@ -122,6 +117,18 @@ final class ControlSession: Sendable {
         } catch {
             throw .failed("Member \(member.name) is not accessible: \(error)")
         }
+    }
+
+    /// What a member answers to a `GET`, whatever the status; nil when it gives no answer, or no JSON.
+    func page(_ endpoint: String, of member: Member, within limit: Duration) async -> JSON? {
+        (try? await send(.get, endpoint, to: member, within: limit))?.json
+    }
+
+    /// Runs the command, and closes the stores and connections that it has opened.
+    func run(_ command: any ControlCommand) async throws(ControlError) {
+        let result = await Result.of { () async throws(ControlError) in try await command.execute(self) }
+        await close()
+        try result.get()
     }
 
     func close() async {

@@ -51,6 +51,11 @@ extension Terminal {
             }
         }
     }
+
+    /// Ends the command with `refusal` unless the operator answers yes.
+    func require(_ question: String, else refusal: String) async throws(ControlError) {
+        if try await !confirm(question) { throw .failed(refusal) }
+    }
 }
 
 /// This process's standard streams.

@@ -105,7 +105,7 @@ struct ClusterLook {
             answer.status = .page(json)
         } catch {
             answer.status = .silent("\(error)")
-            return (answer, WhyReport.Answer(member.name, .unreachable("\(error)")))
+            return (answer, WhyReport.Answer(member: member.name, kind: .unreachable("\(error)")))
         }
         let account = asksWhy ? await session.why(member) : nil
         if let account {

@@ -36,8 +36,7 @@ struct LiveTop {
         do throws(Errno) { try FullScreen.take() } catch {
             throw .failed("The terminal can't be used: \(error)")
         }
-        let result: Result<Void, ControlError>
-        do throws(ControlError) { result = .success(try await show()) } catch { result = .failure(error) }
+        let result = await Result.of { () async throws(ControlError) in try await show() }
         FullScreen.giveBack()
         await session.close()
         try result.get()
@@ -120,15 +119,10 @@ struct LiveTop {
         }
         let session = ControlSession(
             terminal: terminal, configuration: session.configuration, time: session.time, logger: session.logger)
-        var lines: [String]
-        do throws(ControlError) {
-            try await command.execute(session)
-            lines = terminal.lines
-        } catch {
-            lines = terminal.lines + [error.message].compactMap(\.self)
+        do throws(ControlError) { try await session.run(command) } catch {
+            return terminal.lines + [error.message].compactMap(\.self)
         }
-        await session.close()
-        return lines
+        return terminal.lines
     }
 }
 

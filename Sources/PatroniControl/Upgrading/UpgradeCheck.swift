@@ -13,19 +13,11 @@ struct UpgradeCheck {
 
     /// Asks all members at once; each tries the new version on its machine.
     init(_ view: ClusterView, _ question: UpgradeQuestion, _ session: ControlSession) async {
-        (version, leader) = (question.version, view.leaderName)
-        lookAtCluster(view)
-        members = await withTaskGroup(of: (MemberName, UpgradeReport).self) { group in
-            for member in view.cluster.members {
-                group.addTask { (member.name, await Self.ask(member, question, session)) }
-            }
-            return await group.reduce(into: []) { $0.append((name: $1.0, report: $1.1)) }
-                .sorted { $0.name < $1.name }
-        }
-        lookAtReceivers(view)
+        let answers = await view.cluster.members.askAll { await Self.ask($0, question, session) }
+        self.init(
+            view, version: question.version, answers: answers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 
-    /// Tests give the members' answers themselves.
     init(_ view: ClusterView, version: Int, answers: [(name: MemberName, report: UpgradeReport)]) {
         (self.version, leader, members) = (version, view.leaderName, answers)
         lookAtCluster(view)

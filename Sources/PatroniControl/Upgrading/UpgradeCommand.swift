@@ -57,12 +57,10 @@ struct UpgradeCommand: ControlCommand {
         for line in found.lines { session.terminal.echo(line) }
         if !found.isPossible { throw .answered(1) }
         if check { return }
-        if !force.isForced,
-            try await !session.terminal.confirm(
-                "Are you sure you want to bring \(view.scope) to PostgreSQL \(version)? There is no way back afterwards"
-            )
-        {
-            throw .failed("Aborted upgrade")
+        if !force.isForced {
+            try await session.terminal.require(
+                "Are you sure you want to bring \(view.scope) to PostgreSQL \(version)? There is no way back afterwards",
+                else: "Aborted upgrade")
         }
         let plan = MajorUpgrade(question)
         try await watch.write(plan, over: last)
