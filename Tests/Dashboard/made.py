@@ -37,6 +37,9 @@ def told(members, says, todo, *items, level='good', waits=False, troubles=(), pa
     judged = {name: {'leads': name == leader, 'silent': 'not answer' in troubles.get(name, ''), 'candidate': name != leader and name not in troubles,
                      **({'level': 'bad' if 'not answer' in troubles[name] else 'warn', 'trouble': troubles[name]} if name in troubles and name != leader else {})}
               for name in [*names, *(name for name in troubles if name not in names)]}
+    for one in members:
+        if one['name'] == leader and (judged[leader]['silent'] or one['role'] == 'leader' and one['state'] != 'running'):
+            judged[leader]['level'] = 'bad'
     return {
         'at': iso(NOW), 'member': names[-1], 'cluster': {'members': members, 'scope': 'batman', **({'pause': True} if pause else {})},
         'patroni': {'dcs_last_seen': int(NOW), 'patroni': {'version': '4.1.5', 'scope': 'batman', 'name': names[-1]}, **dict(patroni)},

@@ -18,9 +18,9 @@ enum TopExample {
         )
     }
 
-    static func picture(
+    static func facts(
         _ config: String = #"{"ttl":30}"#, leader: String? = "pg1", _ changes: [String: String] = [:]
-    ) -> ClusterPicture {
+    ) -> ClusterFacts {
         let streaming = #","replication_state":"streaming""#
         var keys = Dictionary(
             uniqueKeysWithValues: [
@@ -33,14 +33,15 @@ enum TopExample {
             ])
         keys["leader"] = leader
         keys.merge(changes) { $1 }
-        var picture = ClusterPicture(view: view("batman", keys), at: noon)
-        for member in picture.view.cluster.members {
-            picture.answers[member.name] = answer(role: member.name.text == leader ? "primary" : "replica")
+        let cluster = view("batman", keys).cluster
+        var facts = ClusterFacts(scope: "batman", cluster: cluster, settings: cluster.settings, at: noon)
+        for member in facts.cluster.members {
+            facts.answers[member.name] = answer(role: member.name.text == leader ? "primary" : "replica")
         }
         if let leader {
-            picture.lease = LeaseView(holder: MemberName(leader), ends: noon + .seconds(21), ttl: .seconds(30))
+            facts.lease = LeaseView(holder: MemberName(leader), ends: noon + .seconds(21), ttl: .seconds(30))
         }
-        return picture
+        return facts
     }
 
     static func answer(role: String, _ more: JSONObject = [:]) -> MemberAnswer {
@@ -52,10 +53,10 @@ enum TopExample {
         return MemberAnswer(status: .page(.object(page)), writes: writes)
     }
 
-    static func text(_ picture: ClusterPicture, _ panel: TopModel.Panel = .events, width: Int = 80, height: Int? = nil)
+    static func text(_ facts: ClusterFacts, _ panel: TopModel.Panel = .events, width: Int = 80, height: Int? = nil)
         -> String
     {
-        var model = TopModel(picture)
+        var model = TopModel(facts: facts)
         model.panel = panel
         let lines = TopScreen(model, now: noon, width: width, height: height).lines.map { line in
             var text = line.text[...]
@@ -67,13 +68,13 @@ enum TopExample {
 }
 
 @Suite struct TopScreenTests {
-    private let picture = TopExample.picture()
+    private let facts = TopExample.facts()
 
     @Test func `a healthy cluster`() {
         let clock = LocalTime.clock(TopExample.noon)
         let change = LocalTime.stamp(WallTime(secondsSince1970: 1_795_168_800)).prefix(16)
         #expect(
-            TopExample.text(picture) == """
+            TopExample.text(facts) == """
                  batman                                                                \(clock)
                  ok Writes work. pg1 leads.
                     Nothing to do. pg2 or pg3 can take over.
@@ -88,7 +89,7 @@ enum TopExample {
                  \(change)  pg1 became the leader on timeline 3
                 """)
         #expect(
-            TopExample.text(picture, width: 40, height: 12) == """
+            TopExample.text(facts, width: 40, height: 12) == """
                  batman                        \(clock)
                  ok Writes work. pg1 leads.
                     Nothing to do. pg2 or pg3 can take
@@ -105,20 +106,21 @@ enum TopExample {
     }
 
     @Test func `advice names its key, and the lease runs down`() {
-        var picture = TopExample.picture()
-        picture.answers["pg1"] = MemberAnswer(status: .silent("connection refused"))
-        #expect(TopExample.text(picture).contains("when the lease ends, in 21 s at the latest."))
-        picture.view = TopExample.picture(#"{"pause":true}"#).view
-        #expect(TopExample.text(picture, width: 160, height: 40).contains("End it (p), or choose another leader (s)."))
-        #expect(TopExample.text(picture, width: 160).contains("End it (patronictl resume), or choose"))
+        var facts = TopExample.facts()
+        facts.answers["pg1"] = MemberAnswer(status: .silent("connection refused"))
+        #expect(TopExample.text(facts).contains("when the lease ends, in 21 s at the latest."))
+        let paused = TopExample.facts(#"{"pause":true}"#)
+        (facts.cluster, facts.settings) = (paused.cluster, paused.settings)
+        #expect(TopExample.text(facts, width: 160, height: 40).contains("End it (p), or choose another leader (s)."))
+        #expect(TopExample.text(facts, width: 160).contains("End it (patronictl resume), or choose"))
     }
 
     @Test func `the acts say what will happen and which command they are`() throws {
-        var model = TopModel(picture)
+        var model = TopModel(facts: facts)
         #expect(model.press(.character("s")) == nil)
         #expect(model.press(.down) == nil)
         #expect(
-            TopExample.text(picture, model.panel, width: 100).hasSuffix(
+            TopExample.text(facts, model.panel, width: 100).hasSuffix(
                 """
                  Switch over from pg1 to
                    pg2  0 B behind
@@ -140,10 +142,10 @@ enum TopExample {
     private struct NothingOrdered: Error {}
 
     @Test func `every act is a command that patronictl understands`() throws {
-        let paused = TopExample.picture(#"{"pause":true}"#)
-        for (picture, letters) in [(picture, "srip"), (paused, "srip"), (TopExample.picture(leader: nil), "s")] {
+        let paused = TopExample.facts(#"{"pause":true}"#)
+        for (facts, letters) in [(facts, "srip"), (paused, "srip"), (TopExample.facts(leader: nil), "s")] {
             for letter in letters {
-                let question = try #require(Assessment(picture.facts).question(for: letter), "\(letter)")
+                let question = try #require(Assessment(facts).question(for: letter), "\(letter)")
                 for choice in question.choices {
                     #expect(try Patronictl.parseAsRoot(choice.command) is any ControlCommand, "\(choice.command)")
                 }
@@ -166,16 +168,16 @@ enum TopExample {
     }
 
     @Test(arguments: [(200, 60), (80, 24), (60, 20), (40, 12), (24, 8), (20, 4), (1, 1)])
-    func `no line is wider and no picture higher than the screen`(width: Int, height: Int) {
-        var question = TopModel(picture)
+    func `no line is wider and no facts higher than the screen`(width: Int, height: Int) {
+        var question = TopModel(facts: facts)
         _ = question.press(.character("s"))
-        var ill = TopExample.picture(#"{"ttl":30}"#, leader: nil)
+        var ill = TopExample.facts(#"{"ttl":30}"#, leader: nil)
         ill.answers["pg2"] = MemberAnswer(status: .silent("connection refused"))
-        for (picture, panel) in [
-            (picture, TopModel.Panel.events), (picture, .help), (picture, question.panel), (ill, .events),
-            (picture, .told((1...99).map { "line \($0)" }, from: 3)),
+        for (facts, panel) in [
+            (facts, TopModel.Panel.events), (facts, .help), (facts, question.panel), (ill, .events),
+            (facts, .told((1...99).map { "line \($0)" }, from: 3)),
         ] {
-            var model = TopModel(picture)
+            var model = TopModel(facts: facts)
             model.panel = panel
             let lines = TopScreen(model, now: TopExample.noon, width: width, height: height).lines
             #expect(lines.count <= max(2, height))

@@ -91,10 +91,8 @@ extension Assessment.Member {
     /// What the page adds to the member's row of `GET /cluster`.
     fileprivate var json: JSONObject {
         var out: JSONObject = ["leads": .bool(leads), "silent": .bool(isSilent), "candidate": .bool(isCandidate)]
-        if let trouble {
-            out["level"] = trouble.isGrave ? "bad" : "warn"
-            out["trouble"] = .string(trouble.brief)
-        }
+        if level != .good { out["level"] = level == .bad ? "bad" : "warn" }
+        out["trouble"] = trouble.map { .string($0.brief) }
         out["lag"] = lag.map { .int($0.bytes) }
         return out
     }

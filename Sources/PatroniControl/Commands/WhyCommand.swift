@@ -22,25 +22,25 @@ struct WhyCommand: ControlCommand {
         var look = ClusterLook(scope, group, session)
         try await look.readStore(within: .seconds(5))
         // The members know their stories without the store.
-        if memberName == nil || look.picture.storeTrouble != nil { await look.askMembers() }
-        let picture = look.picture
-        var members = picture.view.cluster.members
-        if let trouble = picture.storeTrouble, members.isEmpty { throw .failed(trouble) }
+        if memberName == nil || look.facts.storeTrouble != nil { await look.askMembers() }
+        let facts = look.facts
+        var members = facts.cluster.members
+        if let trouble = facts.storeTrouble, members.isEmpty { throw .failed(trouble) }
         if let memberName {
             members = members.filter { $0.name.text == memberName }
             if members.isEmpty { throw .failed("\(memberName) is not a member of cluster") }
         }
         var report = WhyReport(
-            scope: scope, leader: picture.view.leaderName, isAboutOneMember: memberName != nil, answers: [])
+            scope: scope, leader: facts.cluster.leaderName, isAboutOneMember: memberName != nil, answers: [])
         for member in members {
-            if let account = picture.accounts[member.name] {
+            if let account = look.accounts[member.name] {
                 report.answers.append(account)
             } else {
                 report.answers.append(await session.why(member))
             }
         }
-        if memberName == nil { report.headline = Assessment(picture.facts).headline(at: session.now) }
-        report.isStoreSilent = picture.storeTrouble != nil
+        if memberName == nil { report.headline = Assessment(facts).headline(at: session.now) }
+        report.isStoreSilent = facts.storeTrouble != nil
         session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
         if report.answers.allSatisfy({ $0.page == nil }) { throw .failed("no member could be asked") }
     }

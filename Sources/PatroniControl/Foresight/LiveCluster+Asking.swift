@@ -9,23 +9,23 @@ extension ControlSession {
     func live(_ scope: String, _ group: Int?) async throws(ControlError) -> LiveCluster {
         let view = try await cluster(scope, group)
         let reports = await view.cluster.members.askAll { await self.report(of: $0) }.compactMapValues(\.self)
-        return try live(view, reports, group)
+        return try live(view.cluster, reports, scope, group)
     }
 
     /// From what the members have answered already.
-    func live(in picture: ClusterPicture, _ group: Int?) throws(ControlError) -> LiveCluster {
-        try live(
-            picture.view, picture.answers.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }, group)
+    func live(in facts: ClusterFacts, _ group: Int?) throws(ControlError) -> LiveCluster {
+        let reports = facts.answers.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }
+        return try live(facts.cluster, reports, facts.scope, group)
     }
 
     private func live(
-        _ view: ClusterView, _ reports: [MemberName: MemberReport], _ group: Int?
+        _ cluster: Cluster, _ reports: [MemberName: MemberReport], _ scope: String, _ group: Int?
     ) throws(ControlError) -> LiveCluster {
-        let settings = view.settings
+        let settings = cluster.settings
         // A Consul session can end at any time between half its TTL and the whole.
-        let shortest = try store(view.scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
+        let shortest = try store(scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
-            cluster: view.cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)
+            cluster: cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)
     }
 
     private func report(of member: Member) async -> MemberReport? {

@@ -49,11 +49,13 @@ struct ReadyCommand: ControlCommand {
 
     func execute(_ session: ControlSession) async throws(ControlError) {
         let (scope, group) = (try session.scope(clusterName), session.group(group))
-        let picture = try await session.picture(scope, group)
-        let headline = Assessment(picture.facts).headline(at: session.now)
+        var look = ClusterLook(scope, group, session)
+        try await look.readStore(within: .seconds(5))
+        await look.askMembers()
+        let headline = Assessment(look.facts).headline(at: session.now)
         var readiness = Readiness(withoutStore: headline)
-        if picture.storeTrouble == nil {
-            readiness = Readiness(try session.live(in: picture, group), allowed.allowance)
+        if look.facts.storeTrouble == nil {
+            readiness = Readiness(try session.live(in: look.facts, group), allowed.allowance)
             readiness.heed(headline)
         }
         session.show(readiness.lines, readiness.json, format)

@@ -8,10 +8,10 @@ struct ClusterEvent: Hashable {
     var isFailure = false
 
     /// The newest first.
-    static func all(in picture: ClusterPicture) -> [ClusterEvent] {
+    static func all(in facts: ClusterFacts) -> [ClusterEvent] {
         var events: Set<ClusterEvent> = []
         var takeovers: [Story] = []
-        for (name, answer) in picture.answers {
+        for (name, answer) in facts.answers {
             guard let why = answer.why else { continue }
             for story in [why["last_leader_change"], why["last_change"]].compactMap({ Story(json: $0) }) {
                 events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.inOneLine))
@@ -27,7 +27,7 @@ struct ClusterEvent: Hashable {
                         isFailure: true))
             }
         }
-        for row in picture.view.cluster.history?.rows.suffix(20) ?? [] {
+        for row in facts.cluster.history?.rows.suffix(20) ?? [] {
             guard let leader = row.newLeader, let at = row.time.flatMap(WallTime.init(text:)) else { continue }
             let isTold = takeovers.contains { story in
                 guard let timeline = story.timeline else { return abs((at - story.ended).wholeSeconds) < 120 }

@@ -9,7 +9,7 @@ import Synchronization
 struct LiveTop {
     private enum News: Sendable {
         case keys([TopKey])
-        case picture(ClusterPicture)
+        case facts(ClusterFacts)
         case said([String])
         /// A second has passed: the clock and the lease's remaining time are redrawn.
         case tick
@@ -55,7 +55,7 @@ struct LiveTop {
             },
         ]
         defer { for source in sources { source.cancel() } }
-        var model = TopModel(ClusterLook(scope, group, session).picture)
+        var model = TopModel(facts: ClusterLook(scope, group, session).facts)
         var (shown, isKnown) = ("", false)
         for await one in stream {
             switch one {
@@ -67,7 +67,7 @@ struct LiveTop {
                     case nil: break
                     }
                 }
-            case .picture(let picture): (model.picture, isKnown) = (picture, true)
+            case .facts(let facts): (model.facts, isKnown) = (facts, true)
             case .said(let lines): model.hear(lines)
             case .failed(let error): throw error
             case .terminalGone: return
@@ -100,9 +100,9 @@ struct LiveTop {
                 return
             }
             // The store's news is shown at once; silent members delay only their own answers.
-            if !watch.picture.answers.isEmpty { news.yield(.picture(watch.picture)) }
+            if !watch.facts.answers.isEmpty { news.yield(.facts(watch.facts)) }
             await watch.askMembers()
-            news.yield(.picture(watch.picture))
+            news.yield(.facts(watch.facts))
             await session.time.sleep(until: start + .seconds(1))
         }
     }

@@ -23,7 +23,7 @@ struct TopCommand: ControlCommand {
         var watch = ClusterLook(scope, session.group(group), session)
         try await watch.readStore()
         await watch.askMembers()
-        let screen = TopScreen(TopModel(watch.picture), now: session.now, width: 120, height: nil)
+        let screen = TopScreen(TopModel(facts: watch.facts), now: session.now, width: 120, height: nil)
         for line in screen.lines { session.terminal.echo(String(line.text.dropLast { $0 == " " })) }
     }
 }

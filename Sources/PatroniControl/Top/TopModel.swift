@@ -45,10 +45,8 @@ struct TopModel: Sendable {
         case run(TopQuestion.Choice)
     }
 
-    var picture: ClusterPicture
+    var facts: ClusterFacts
     var panel = Panel.events
-
-    init(_ picture: ClusterPicture) { self.picture = picture }
 
     /// Nil: the screen is only redrawn.
     mutating func press(_ key: TopKey) -> Order? {
@@ -64,12 +62,12 @@ struct TopModel: Sendable {
         case (.told(let lines, let first), .down): panel = .told(lines, from: min(lines.count - 1, first + 1))
         case (_, .character("?")), (_, .character("h")): panel = panel == .help ? .events : .help
         case (_, .character("w")):
-            let command = ["why", picture.view.scope]
+            let command = ["why", facts.scope]
             panel = .working("patronictl why")
             return .run(.init(name: "why", explanation: "", command: command))
         case (_, .character(let letter)) where "srip".contains(letter):
             panel =
-                Assessment(picture.facts).question(for: letter).map(Panel.asking)
+                Assessment(facts).question(for: letter).map(Panel.asking)
                 ?? .told([Assessment.refusal(of: letter)], from: 0)
         case (_, .escape), (_, .enter): panel = .events
         default: break

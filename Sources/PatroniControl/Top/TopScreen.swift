@@ -16,7 +16,7 @@ struct TopScreen {
         self.now = now
         self.width = max(20, width)
         self.height = height
-        cluster = Assessment(model.picture.facts, namesKeys: height != nil)
+        cluster = Assessment(model.facts, namesKeys: height != nil)
     }
 
     /// From top to bottom by importance; what doesn't fit is left out from the bottom of each part.
@@ -101,10 +101,7 @@ struct TopScreen {
     }
 
     private func row(_ member: Assessment.Member, _ columns: [MemberColumn]) -> InkedLine {
-        let isBad = member.leads ? member.isSilent || member.row?.state != "running" : member.trouble?.isGrave == true
-        let state: Ink =
-            isBad && !(member.leads && cluster.settings.isStandbyCluster && !member.isSilent)
-            ? .bad : member.trouble != nil ? .warning : .good
+        let state: Ink = member.level == .bad ? .bad : member.level == .warning ? .warning : .good
         var line: InkedLine = " "
         for (index, column) in columns.enumerated() {
             let ink: Ink =
@@ -134,9 +131,8 @@ struct TopScreen {
 
     /// Planned switchovers and restarts, and what a failover would wait for.
     private var notes: [InkedLine] {
-        let view = model.picture.view
         var notes: [String] = []
-        if let plan = ClusterPage(cluster: view.cluster, settings: view.settings).scheduledSwitchover {
+        if let plan = ClusterPage(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover {
             notes.append(
                 "A switchover\(plan.to.map { " to \($0)" } ?? "") is planned for \(LocalTime.stamp(plan.at.time)).")
         }
@@ -146,7 +142,7 @@ struct TopScreen {
             }
             notes.append("A restart of \(member.name) is planned for \(schedule).")
         }
-        if let change = view.cluster.configuration.flatMap({ UnconfirmedChange(in: $0.values) }) {
+        if let change = model.facts.cluster.configuration.flatMap({ UnconfirmedChange(in: $0.values) }) {
             notes.append("Note: \(change.described). Keep it: patronictl edit-config --confirmed")
         }
         // A silent leader or store explains the members' troubles, so these are left out.
@@ -185,7 +181,7 @@ struct TopScreen {
     }
 
     private func events(_ room: Int) -> [InkedLine] {
-        let events = ClusterEvent.all(in: model.picture).prefix(min(room - 1, 12))
+        let events = ClusterEvent.all(in: model.facts).prefix(min(room - 1, 12))
         if events.isEmpty { return [] }
         let today = LocalTime.stamp(now).prefix(10)
         return [InkedLine(" Last events", .soft)]

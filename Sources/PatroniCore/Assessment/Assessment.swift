@@ -14,6 +14,13 @@ package struct Assessment: Sendable {
         package var isCandidate = false
         /// What it has yet to replay or to receive, whichever is more.
         package var lag: ByteCount?
+        /// The leader's agent is silent, or its PostgreSQL doesn't run. The headline says the rest, so it is no ``trouble``.
+        var isFailingLeader = false
+
+        package var level: Headline.Level {
+            if isFailingLeader || trouble?.isGrave == true { return .bad }
+            return trouble == nil ? .good : .warning
+        }
     }
 
     package struct Trouble: Sendable, Hashable {
@@ -101,7 +108,11 @@ package struct Assessment: Sendable {
         let answer = facts.answers[row.name]
         member.isSilent = answer?.silence != nil
         member.leads = row.name == leader?.name
-        if member.leads { return member }
+        if member.leads {
+            // The state of a standby leader is that of its replication.
+            member.isFailingLeader = member.isSilent || row.state != "running" && !settings.isStandbyCluster
+            return member
+        }
         if let progress = row.progress {
             member.lag = [progress.current, progress.received, progress.replayed].compactMap(\.lag).max()
         }
