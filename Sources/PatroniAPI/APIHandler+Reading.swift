@@ -71,7 +71,7 @@ extension APIHandler {
         return .text(404, "there is no setting \(name)\(meant)")
     }
 
-    /// `GET /lost?changes` has the rows' values, too: never for everybody, even where the rest of the API is open.
+    /// `GET /lost?changes` has the rows' values, too: never for clients without a login, even where the rest of the API is open.
     func lostTransactions(_ request: ServerRequest) async -> ServerResponse {
         let lost: [JSON]
         if request.queryFlags.contains("changes") {

@@ -69,7 +69,7 @@ struct Route: Sendable {
         Route("GET", "writes", .anybody, isCheck: true, .later(APIHandler.tryWriting)),
         // Only for operators, because the member's own file may hold confidential settings.
         Route("GET", "setting", .operators, .later(APIHandler.explainSetting)),
-        // Names of databases and tables are nobody else's business.
+        // Only for operators, because it names databases and tables.
         Route("GET", "lost", .operators, .later(APIHandler.lostTransactions)),
         Route("GET", "heartbeat", .anybody, .later(APIHandler.heardLeader)),
         Route("POST", "heartbeat", .leader, .later(APIHandler.heartbeat)),

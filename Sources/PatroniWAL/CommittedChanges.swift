@@ -1,4 +1,4 @@
-// The changes of committed transactions, one by one, as statements that somebody can read and replay.
+// The changes of committed transactions, one by one, as statements that an operator can read and replay.
 
 import PatroniCore
 

@@ -1,5 +1,5 @@
-// One change of a row as a statement. A value that can't be read makes a statement that PostgreSQL refuses: nobody replays a
-// wrong one unnoticed.
+// One change of a row as a statement. A value that can't be read makes a statement that PostgreSQL refuses, so that a wrong one
+// is not replayed unnoticed.
 
 import PatroniCore
 

@@ -23,7 +23,7 @@ extension IntegrationTests {
                     return told.contains("\(leader.name) became the leader after \(old.name)") ? told : nil
                 }
                 for part in [
-                    "nobody holds the leader key (it was \(old.name)'s", "\(old.name): no answer", "not ahead",
+                    "no member holds the leader key (it was \(old.name)'s", "\(old.name): no answer", "not ahead",
                     "the leader key: it is ours", "rule leader-race/healthiest:", "promote: done",
                 ] { #expect(story.contains(part), "\(part) is missing in:\n\(story)") }
                 try old.start()
@@ -87,7 +87,8 @@ extension IntegrationTests {
                     return told.contains("as \(barred.name) sees it") && told.contains("as \(late.name) sees it")
                         ? told : nil
                 }
-                #expect(told.hasPrefix("Writes don't work. No member leads.") && told.contains("Nobody leads batman."))
+                #expect(
+                    told.hasPrefix("Writes don't work. No member leads.") && told.contains("No member leads batman."))
                 for view in told.components(of: "sees it:").dropFirst().prefix(2) {
                     #expect(view.contains("\(leader.name) does not answer"), "\(view)")
                     #expect(view.contains("\(barred.name) is tagged nofailover"), "\(view)")

@@ -46,7 +46,7 @@ private final class Webhook: RequestHandler {
         try await server.apply(ServerOptions(listen: Endpoint(host: "127.0.0.1", port: 0)))
         let sender = sender(NotificationSettings(url: "http://127.0.0.1:\(await server.port ?? 0)/secret"))
         sender.tell(notice)
-        sender.tell(Notice(.redundancyLost, "beta", "nobody could replace beta if it failed"))
+        sender.tell(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
         await sender.drain()
         let events = webhook.bodies.map { (try? JSON.parse($0))?["event"]?.string }
         #expect(events == ["leader_changed", "redundancy_lost"])

@@ -130,7 +130,7 @@ import Testing
     @Test func `users are not made any more, and that is said`() throws {
         let local = try tree(minimal).patched(with: try tree("bootstrap: {users: {admin: {password: x}}}"))
         let lines = IgnoredSettings.inFile(local, dynamic: [:])
-        #expect(lines.count == 1 && lines[0].hasPrefix("bootstrap.users: nobody is created"), "\(lines)")
+        #expect(lines.count == 1 && lines[0].hasPrefix("bootstrap.users: it creates no user"), "\(lines)")
     }
 
     @Test func `etcd's certificates`() throws {

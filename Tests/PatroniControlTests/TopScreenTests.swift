@@ -125,7 +125,7 @@ enum TopExample {
                  Switch over from pg1 to
                    pg2  0 B behind
                  > pg3  0 B behind
-                   whoever is best
+                   the best replica
                  pg1 stops and comes back as a replica; pg3 takes over. Clients lose their connections and can't
                  write until then, usually for a few seconds.
                  patronictl switchover batman --leader pg1 --force --candidate pg3

@@ -71,7 +71,7 @@ import Testing
     @Test func `an earlier leader's story is not told as the present one's`() {
         let old = WhyReport.Answer(member: "alpha", kind: page(story("alpha", .following("beta"), .leading, 90)))
         let unknown = report([old, .init(member: "beta", kind: .unreachable("no answer"))]).text(zone: { _ in 0 })
-        #expect(unknown.hasPrefix("Nobody who could be asked has seen how beta became the leader.\n"))
+        #expect(unknown.hasPrefix("No member that could be asked has seen how beta became the leader.\n"))
         // By alpha's clock, which is ahead, its own takeover was the later one.
         let known = report([old, .init(member: "beta", kind: page(story("beta", .following("alpha"), .leading, 7)))])
         #expect(known.text(zone: { _ in 0 }).hasPrefix("beta became the leader after alpha"))
@@ -84,8 +84,8 @@ import Testing
         let report = report([.init(member: "beta", kind: page(.null, nobody: election))], leader: nil)
         let text = report.text(zone: { _ in 0 })
         #expect(
-            text.hasPrefix("Nobody leads batman.\n  as beta sees it:\n    alpha does not answer\n    beta waits\n"))
-        #expect(text.contains("Nobody who could be asked has seen a change of leader."))
+            text.hasPrefix("No member leads batman.\n  as beta sees it:\n    alpha does not answer\n    beta waits\n"))
+        #expect(text.contains("No member that could be asked has seen a change of leader."))
     }
 
     @Test func `one member tells its last change, and the last change of leader`() {

@@ -140,7 +140,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let expired = try await complaint(files.issue("expired", days: -1), files.client())
         #expect(expired.contains("its certificate expired on 20") && !expired.contains("Error: "), "\(expired)")
         let foreign = try await complaint(files.issue("server"), Certificates().client())
-        #expect(foreign.contains("its certificate is signed by nobody whom we trust"), "\(foreign)")
+        #expect(foreign.contains("its certificate is not signed by a trusted authority"), "\(foreign)")
     }
 
     @Test func `https where only http is spoken is said so`() async throws {

@@ -117,20 +117,20 @@ import Testing
 
     @Test func `the first record and the last page are looked at, each within its own file`() {
         let size: UInt64 = 0x100_0000
-        func pieces(_ begin: String, _ end: String) -> [LogPiece] {
-            LogPiece.pieces(from: Self.lsn(begin), to: Self.lsn(end), segment: size)
+        func pieces(_ begin: String, _ end: String) -> [WALPiece] {
+            WALPiece.pieces(from: Self.lsn(begin), to: Self.lsn(end), segment: size)
         }
         #expect(
             pieces("0/5000028", "2/6000100") == [
-                LogPiece(start: Self.lsn("0/5000028"), count: 1024), LogPiece(start: Self.lsn("2/6000000"), count: 256),
+                WALPiece(start: Self.lsn("0/5000028"), count: 1024), WALPiece(start: Self.lsn("2/6000000"), count: 256),
             ])
         #expect(
             pieces("0/5FFFFF0", "0/6000000") == [
-                LogPiece(start: Self.lsn("0/5FFFFF0"), count: 16), LogPiece(start: Self.lsn("0/5FFFFF0"), count: 16),
+                WALPiece(start: Self.lsn("0/5FFFFF0"), count: 16), WALPiece(start: Self.lsn("0/5FFFFF0"), count: 16),
             ])
-        #expect(pieces("0/0", "0/2800000") == [LogPiece(start: Self.lsn("0/27FE000"), count: 8192)])
+        #expect(pieces("0/0", "0/2800000") == [WALPiece(start: Self.lsn("0/27FE000"), count: 8192)])
         #expect(pieces("0/2", "0/2").isEmpty)
-        let piece = LogPiece(start: Self.lsn("2/6000100"), count: 1)
+        let piece = WALPiece(start: Self.lsn("2/6000100"), count: 1)
         #expect(piece.file(Timeline(18), segment: size) == "000000120000000200000006")
         #expect(piece.offset(segment: size) == 256)
         #expect(piece.file(Timeline(1), segment: 0x4000_0000) == "000000010000000200000000")

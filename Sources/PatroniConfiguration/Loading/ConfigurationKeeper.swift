@@ -64,7 +64,7 @@ package struct ConfigurationKeeper: Sendable {
         let api = local.restAPI
         if !api.isOpenToAll { return nil }
         return
-            "the REST API asks nobody who they are: whoever reaches \(api.listen) can change the configuration, and run"
+            "the REST API asks for no login: any client that reaches \(api.listen) can change the configuration, and run"
             + " commands as this user by archive_command. Set restapi.authentication, restapi.allowlist or"
             + " restapi.verify_client"
     }

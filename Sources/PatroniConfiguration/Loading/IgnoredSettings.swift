@@ -13,7 +13,7 @@ package enum IgnoredSettings {
         let strangers = Schema.localNames.strangers(in: named, methods: methods).map { stranger in
             if stranger.path == "bootstrap.users" {
                 return
-                    "bootstrap.users: nobody is created by it, as in Patroni since 4.0; bootstrap.post_bootstrap can do that"
+                    "bootstrap.users: it creates no user, as in Patroni since 4.0; bootstrap.post_bootstrap can do that"
             }
             if Schema.dynamicByPath[stranger.path] != nil {
                 return

@@ -4,7 +4,7 @@ import PatroniCore
 import PatroniPlatform
 
 /// `DATA_DIR.bin_dir`, two lines of YAML beside the data directory. The member's own file often belongs to root or to another
-/// tool, so the upgrade leaves it alone. As soon as somebody changes `bin_dir` there, that counts.
+/// tool, so the upgrade leaves it alone. As soon as an operator changes `bin_dir` there, that counts.
 package struct ProgramsNote: Sendable, Hashable {
     /// The `bin_dir` that the configuration has.
     package var configured: String

@@ -21,7 +21,8 @@ enum Refusals {
             }
             if missing.isEmpty { return nil }
             let names = missing.map { "\(path).\($0)" }.joined(separator: " and ")
-            return "\(names) \(missing.count == 1 ? "has" : "have") no value: without both halves nobody is asked for "
+            return
+                "\(names) \(missing.count == 1 ? "has" : "have") no value: without both halves no client is asked for "
                 + "a password. Set username and password, or remove \(path)"
         }
     }
@@ -32,7 +33,7 @@ enum Refusals {
         guard let section = tree["restapi"]?.object else { return [] }
         return Schema.localNames.strangers(in: ["restapi": .object(section)], methods: []).compactMap { stranger in
             guard let meant = stranger.nearest, guards.contains(meant), section[meant] == nil else { return nil }
-            return "\(stranger.path): there is no such setting; write restapi.\(meant), or nobody is kept out by it"
+            return "\(stranger.path): there is no such setting; write restapi.\(meant), or it keeps no client out"
         }
     }
 
@@ -45,7 +46,7 @@ enum Refusals {
             RestAPISettings(reader, listen: listen).isOpenToAll
         else { return nil }
         return "restapi.verify_client is '\(mode)', but restapi.certfile is not set: over plain HTTP no client shows a "
-            + "certificate, and everybody may change things. Set restapi.certfile, or remove restapi.verify_client"
+            + "certificate, and every client may change things. Set restapi.certfile, or remove restapi.verify_client"
     }
 
     /// A named method asks for a restore, so an empty cluster must not be created instead (CFG-124).

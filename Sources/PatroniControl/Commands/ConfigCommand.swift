@@ -75,7 +75,7 @@ struct ExplainCommand: ControlCommand {
 }
 
 extension SettingExplanation {
-    var origin: String { layers.first { $0.weight == .counts }?.origin ?? "nobody" }
+    var origin: String { layers.first { $0.weight == .counts }?.origin ?? "no layer" }
 
     /// The value first, then the layers that set it, from the strongest to the weakest.
     func text(at member: MemberName) -> String {

@@ -209,7 +209,7 @@ extension ControlSession {
     func check(_ outcome: WriteOutcome) throws(ControlError) {
         switch outcome {
         case .written: return
-        case .conflict: throw .failed("Somebody else changed the same key at the same time: nothing was written")
+        case .conflict: throw .failed("Another client changed the same key at the same time: nothing was written")
         case .unknown(let failure): throw .failed(failure.explanation)
         }
     }

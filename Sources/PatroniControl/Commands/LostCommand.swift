@@ -46,7 +46,9 @@ struct LostShowCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(try session.scope(clusterName), session.group(group))
         let members = view.members(.any).filter { member == nil || $0.name.text == member }
-        if members.isEmpty { throw .failed("\(member ?? "nobody") is not a member of cluster") }
+        if members.isEmpty {
+            throw .failed(member.map { "\($0) is not a member of cluster" } ?? "the cluster has no members")
+        }
         var found: [LostChanges] = []
         var answers = 0
         for member in members {

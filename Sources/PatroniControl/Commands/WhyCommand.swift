@@ -127,7 +127,7 @@ struct WhyReport: Sendable {
         } else {
             let change = leaderChange
             let whose = leader.map { "how \($0) became the leader" } ?? "a change of leader"
-            parts.append(change?.text(zone: zone) ?? "Nobody who could be asked has seen \(whose).\n")
+            parts.append(change?.text(zone: zone) ?? "No member that could be asked has seen \(whose).\n")
             let others = answers.compactMap { answer -> String? in
                 guard answer.member != change?.member, let story = answer.lastChange else { return nil }
                 let last = story.lines.last.map { ": \($0.text)" } ?? ""
@@ -168,7 +168,7 @@ struct WhyReport: Sendable {
             let lines = members.compactMap { $0["text"]?.string.map { "    \($0)\n" } }
             return "  as \(answer.member) sees it:\n" + lines.joined()
         }
-        return "Nobody leads \(scope).\n" + views.joined()
+        return "No member leads \(scope).\n" + views.joined()
     }
 
     // MARK: for programs

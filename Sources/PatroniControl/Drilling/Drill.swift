@@ -36,7 +36,7 @@ struct Drill {
     }
 
     private func measure(_ writer: DrillWriter, _ cluster: Cluster) async throws(ControlError) -> DrillReport {
-        guard let former = cluster.leaderMember else { throw .failed("nobody leads") }
+        guard let former = cluster.leaderMember else { throw .failed("no member leads") }
         try await wait("rows are written", .seconds(10), writer) { writer.acknowledged.count >= 50 }
         let (began, wall) = (time.now, session.now)
         session.terminal.complain("\(LocalTime.stamp(wall)) \(kind.rawValue) of \(former.name)")
@@ -49,7 +49,7 @@ struct Drill {
             return last - began > .seconds(1)
                 && writer.acknowledged.suffix(50).allSatisfy { last - $0.at < .seconds(5) }
         }
-        session.terminal.complain("\(LocalTime.stamp(session.now)) \(leader?.text ?? "nobody") leads, writes go on")
+        session.terminal.complain("\(LocalTime.stamp(session.now)) \(leader?.text ?? "no member") leads, writes go on")
         return DrillReport(
             scope: place.scope, kind: kind, began: wall, forecast: forecast, leader: leader,
             pause: Self.longestPause(writer.acknowledged.map(\.at), since: began), acknowledged: 0, lost: 0,

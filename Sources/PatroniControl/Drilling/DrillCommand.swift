@@ -18,7 +18,7 @@ struct DrillCommand: ControlCommand {
         discussion: """
             failover: the leader's PostgreSQL is ended as in a crash, and its agent is silent until another member leads. switchover: an \
             ordinary one. Meanwhile a client of the drill writes into a table of its own, which is dropped afterwards. Refused when \
-            patronictl ready says no. Exit status 0: all went as what-if had foreseen; 1: it cost more, or was refused; 3: nobody can tell \
+            patronictl ready says no. Exit status 0: all went as what-if had foreseen; 1: it cost more, or was refused; 3: it is not known \
             whether the cluster would survive it.
             """)
 

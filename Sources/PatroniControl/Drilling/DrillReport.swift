@@ -21,7 +21,7 @@ struct DrillReport: Sendable {
         if let leader, !(forecast.leaders + forecast.leadersIfAhead).contains(leader) {
             found.append("\(leader) leads, which was not foreseen")
         }
-        if leader == nil { found.append("nobody has taken over") }
+        if leader == nil { found.append("no member has taken over") }
         if let most = forecast.longestPause, pause > most {
             found.append("nothing could be written for \(pause.words), longer than foreseen")
         }
@@ -50,7 +50,7 @@ struct DrillReport: Sendable {
         return [
             "# \(kind.title) drill of \(scope), \(LocalTime.stamp(began))", "",
             "| | foreseen | happened |", "|---|---|---|",
-            "| leader after \(former) | \(foreseen) | \(leader?.text ?? "nobody") |",
+            "| leader after \(former) | \(foreseen) | \(leader?.text ?? "none") |",
             "| nothing could be written for | \(foreseenPause) | \(pause.words) |",
             "| acknowledged rows lost | \(foreseenLoss) | \(lost) of \(acknowledged) |",
             "| \(former) follows again after | | \(returned?.words ?? "not yet") |", "",

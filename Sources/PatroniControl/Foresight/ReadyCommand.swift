@@ -34,7 +34,7 @@ struct AllowanceOptions: ParsableArguments {
 struct ReadyCommand: ControlCommand {
     static let configuration = CommandConfiguration(
         commandName: "ready", abstract: "Check that any one member may be lost",
-        discussion: "Exit status: 0 it may; 1 it would cost too much, and the output says why; 3 nobody can tell.")
+        discussion: "Exit status: 0 it may; 1 it would cost too much, and the output says why; 3 it is not known.")
 
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?

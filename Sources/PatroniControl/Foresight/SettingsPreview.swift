@@ -56,7 +56,7 @@ struct SettingsPreview {
         if changes.isEmpty { return ["Nothing would change."] }
         var lines = ["These settings would change:"] + changes.map { "  \($0.text)" }
         lines += doubts.map { "  \($0)" }
-        lines += ["", atOnce.isEmpty ? "Nobody would do anything else than now." : "At once:"]
+        lines += ["", atOnce.isEmpty ? "No member would act differently." : "At once:"]
         lines += atOnce.map { "  \($0)" }
         for (now, then) in events {
             lines += ["", "If \(now.event.text):"]

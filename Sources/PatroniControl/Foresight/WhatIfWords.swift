@@ -15,7 +15,7 @@ struct WhatIfWords: Equatable {
     static let forms = """
         NODE dies             its machine is gone
         NODE is cut off       it reaches neither the store nor the others
-        store is gone         nobody reaches it
+        store is gone         no member reaches it
         switchover to NODE    an operator wants another leader
         apply FILE            the dynamic configuration is changed as by edit-config --apply
         """

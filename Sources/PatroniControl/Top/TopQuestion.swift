@@ -61,7 +61,7 @@ extension Assessment {
         if !settings.isPaused, choices.count > 1 {
             choices.append(
                 TopQuestion.Choice(
-                    name: "whoever is best",
+                    name: "the best replica",
                     explanation:
                         "\(leader.name) stops and comes back as a replica; the best replica takes over. \(cost)",
                     command: command))
@@ -71,7 +71,7 @@ extension Assessment {
 
     private var failover: TopQuestion {
         TopQuestion(
-            title: "Nobody leads. Who shall?",
+            title: "No member leads. Which one shall?",
             choices: awake.map { member in
                 TopQuestion.Choice(
                     name: "\(member.name)  \(member.distance)",
@@ -113,12 +113,13 @@ extension Assessment {
             settings.isPaused
             ? TopQuestion.Choice(
                 name: "end maintenance mode",
-                explanation: "The agents take care of PostgreSQL again. If nobody leads, a replica takes over at once.",
+                explanation:
+                    "The agents take care of PostgreSQL again. If no member leads, a replica takes over at once.",
                 command: ["resume", scope, "--wait"])
             : TopQuestion.Choice(
                 name: "start maintenance mode",
                 explanation:
-                    "PostgreSQL goes on as it is, and you may stop and start it yourself. Nobody takes over if the leader"
+                    "PostgreSQL goes on as it is, and you may stop and start it yourself. No replica takes over if the leader"
                     + " fails, until you end maintenance mode.",
                 command: ["pause", scope, "--wait"])
         return TopQuestion(title: "Maintenance mode is \(settings.isPaused ? "on" : "off")", choices: [choice])

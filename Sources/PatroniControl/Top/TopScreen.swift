@@ -228,11 +228,11 @@ struct TopScreen {
     }
 
     private static let help = [
-        "s  another leader: a planned switchover, or a failover when nobody leads",
+        "s  another leader: a planned switchover, or a failover when no member leads",
         "r  restart PostgreSQL on a member",
         "i  delete a replica's data and copy them anew",
         "p  maintenance mode on and off: hands off while you work",
-        "w  why the leader changed last, or why nobody leads (up and down move the text)",
+        "w  why the leader changed last, or why no member leads (up and down move the text)",
         "q  quit",
         "",
         "Each asks first and says what will happen. The lease says how long the leader may go on when it can't renew its key;"

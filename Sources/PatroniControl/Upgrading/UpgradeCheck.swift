@@ -28,7 +28,7 @@ struct UpgradeCheck {
     var pause: Duration? { members.first { $0.name == leader }?.report.pause }
 
     private mutating func lookAtCluster(_ view: ClusterView) {
-        if leader == nil { cluster.note(.obstacle, "nobody leads: patronictl why tells more") }
+        if leader == nil { cluster.note(.obstacle, "no member leads: patronictl why tells more") }
         if view.settings.isPaused { cluster.note(.obstacle, "the cluster is in maintenance mode: patronictl resume") }
         if view.isCitus { cluster.note(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once") }
         if let remote = view.settings.standbyCluster {

@@ -1,4 +1,4 @@
-// One lost transaction as SQL that somebody can read and replay.
+// One lost transaction as SQL that an operator can read and replay.
 
 package struct LostTransaction: Sendable, Hashable {
     package var number: UInt32

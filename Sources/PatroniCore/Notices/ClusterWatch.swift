@@ -102,7 +102,7 @@ package struct ClusterWatch: Sendable, Hashable {
         alone = trouble
         if trouble.isTold || now - trouble.since < patience { return [] }
         alone?.isTold = true
-        return [Notice(.redundancyLost, leader, "nobody could replace \(leader) if it failed")]
+        return [Notice(.redundancyLost, leader, "no standby could replace \(leader) if it failed")]
     }
 
     /// Nil: the member follows, or is on the way to.

@@ -51,8 +51,8 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         case .scriptEnded: step.took >= .milliseconds(10) ? "pre_promote has ended" : nil
         case .guardsMissing(let why): "no promotion: \(why)"
         case .scriptFailed(let why): "no promotion, pre_promote failed: \(why)"
-        case .nobodyHasLed: "nobody has led since the members were asked"
-        case .somebodyHasLed(let change): "no promotion, somebody has led since the members were asked: \(change)"
+        case .nobodyHasLed: "no other member has led since the members were asked"
+        case .somebodyHasLed(let change): "no promotion, another member has led since the members were asked: \(change)"
         case .storeSilent(let failure): "no promotion yet, the store does not answer: \(failure)"
         case .syncWritten(.written, _): "/sync names us as the leader"
         case .syncWritten(.conflict, _): "no promotion yet, /sync has changed meanwhile"

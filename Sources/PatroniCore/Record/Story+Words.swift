@@ -58,7 +58,7 @@ extension TurnRecord {
         case .peers(let peers): peers.isEmpty ? nil : "asked " + peers.map(words).joined(separator: "; ")
         case .hearing(let names):
             names.isEmpty
-                ? "asked who still hears the leader: nobody"
+                ? "asked who still hears the leader: no member"
                 : "asked who still hears the leader: \(names.map(\.text).joined(separator: ", "))"
         case .upstream(.asWanted): nil
         case .upstream: "the recovery settings have to change"
@@ -66,7 +66,7 @@ extension TurnRecord {
         case .leaderKey(.takeOver, let outcome, _): "/sync and the leader key: \(outcome.words)"
         case .leaderKey(_, let outcome, _): "renewing the leader key: \(outcome.words)"
         case .written(let action, .written): action.words
-        case .written(let action, .conflict): "\(action.words): refused, somebody else was faster"
+        case .written(let action, .conflict): "\(action.words): refused, another member was faster"
         case .written(let action, .unknown(let failure)): "\(action.words): no answer, \(failure)"
         case .ended(let action, .succeeded): "\(action.words), which had succeeded already"
         case .done(let action), .ended(let action, _): action.words
@@ -110,7 +110,7 @@ extension TurnRecord {
     private var leadership: String? {
         switch observation.store {
         case .silent: "the store gives no answer"
-        case .cluster(let cluster) where cluster.isUnlocked: "nobody holds the leader key"
+        case .cluster(let cluster) where cluster.isUnlocked: "no member holds the leader key"
         case .cluster(let cluster):
             cluster.leader.map {
                 $0.name == observation.me ? "we hold the leader key" : "\($0.name) holds the leader key"
@@ -209,7 +209,7 @@ extension LeaderKeyOutcome {
     fileprivate var words: String {
         switch self {
         case .held: "it is ours"
-        case .lostTo(let other): other.map { "it went to \($0)" } ?? "somebody else has it"
+        case .lostTo(let other): other.map { "it went to \($0)" } ?? "another member has it"
         case .unknown(let failure): "no answer, \(failure)"
         }
     }

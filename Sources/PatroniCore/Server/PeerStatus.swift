@@ -43,14 +43,14 @@ package struct PeerAnswer: Sendable, Hashable, Codable {
     /// Reads another member's status page; `wal` is the name older versions use for `xlog` (API-190, API-204).
     package init?(statusPage: JSON) {
         guard let page = statusPage.object else { return nil }
-        let log = (page["xlog"] ?? page["wal"])?.object
-        let written = log?["location"]?.int
+        let wal = (page["xlog"] ?? page["wal"])?.object
+        let written = wal?["location"]?.int
         let role = page["role"]?.string.flatMap(MemberRole.init(word:))
         let recovering = !((written ?? 0) != 0 || role == .primary)
-        let received = log?["received_location"]?.int ?? 0
-        let replayed = log?["replayed_location"]?.int ?? 0
+        let received = wal?["received_location"]?.int ?? 0
+        let replayed = wal?["replayed_location"]?.int ?? 0
         isInRecovery = recovering
-        position = log == nil ? nil : LSN(number: recovering ? max(received, replayed) : written ?? 0)
+        position = wal == nil ? nil : LSN(number: recovering ? max(received, replayed) : written ?? 0)
         timeline = page["timeline"]?.int.flatMap(Timeline.init(number:))
         tags = Tags(page["tags"]?.object ?? JSONObject())
         hasWatchdogFailed = page["watchdog_failed"]?.bool ?? false

@@ -47,10 +47,10 @@ package enum SlotAction: Sendable, Hashable, Codable {
     case advanceLogical(String, database: String, to: LSN)
 
     package enum DropReason: String, Sendable, Hashable, Codable {
-        case unknown = "nobody needs it"
+        case unknown = "no member needs it"
         case lost = "its WAL is gone"
         case wrongKind = "it is a slot of another kind"
-        case horizon = "it holds back vacuum and nobody uses it here"
+        case horizon = "it holds back vacuum and is not used here"
         case noPosition = "it reserves no WAL, so it was not made by this program"
     }
 }

@@ -53,7 +53,7 @@ actor Exhibitor {
             nextLook = time.now + settings.pollInterval
             return
         }
-        logger.warning("exhibitor: nobody answers at \(hosts.joined(separator: ", ")) on port \(settings.port)")
+        logger.warning("exhibitor: no answer from \(hosts.joined(separator: ", ")) on port \(settings.port)")
         nextLook = time.now + min(Self.pause, settings.pollInterval)
     }
 }

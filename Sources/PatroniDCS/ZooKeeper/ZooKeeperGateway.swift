@@ -171,6 +171,6 @@ actor ZooKeeperGateway: StoreGateway {
         }
         guard servers.isEmpty else { return servers }
         throw .notDone(
-            StoreFailure(.unreachable, "exhibitor: nobody says where ZooKeeper's servers are: check exhibitor.hosts"))
+            StoreFailure(.unreachable, "exhibitor: no host says where ZooKeeper's servers are: check exhibitor.hosts"))
     }
 }

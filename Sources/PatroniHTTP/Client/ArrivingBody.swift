@@ -18,7 +18,7 @@ final class ArrivingBody: Sendable {
         (pieces, arrival) = AsyncThrowingStream.makeStream()
     }
 
-    /// Nobody reads a body that was dropped.
+    /// A body that was dropped has no reader any more.
     deinit { close() }
 
     var isFull: Bool { waiting.load(ordering: .relaxed) > Self.limit }

@@ -39,7 +39,7 @@ enum ShownCertificate {
         if let problem = CertificateLife(certificate).problem(at: now), !CertificateLife(certificate).isGood(at: now) {
             return "its certificate \(problem)"
         }
-        return "its certificate is signed by nobody whom we trust: is the CA certificate the right one?"
+        return "its certificate is not signed by a trusted authority: is the CA certificate the right one?"
     }
 
     private static func look(at host: String, _ port: Int, name: String) async -> NIOSSLCertificate? {

@@ -18,7 +18,7 @@ struct WALEBackup: Equatable {
             switch self {
             case .none: "WAL-E has no backup"
             case .several(let count): "WAL-E tells of \(count) backups where one was asked for"
-            case .unreadable: "WAL-E's list of backups can't be read: size or first log file is missing"
+            case .unreadable: "WAL-E's list of backups can't be read: size or first WAL file is missing"
             }
         }
     }
@@ -49,8 +49,8 @@ struct WALEBackup: Equatable {
     }
 
     /// Whether replaying that much WAL is less work than copying the leader.
-    func isWorthIt(behind log: Int64, megabytes: Int, percentage: Int) -> Bool {
-        Double(log) < Double(megabytes) * 1_048_576
-            && Double(log) < (Double(size) * Double(percentage) / 100).rounded(.down)
+    func isWorthIt(behind wal: Int64, megabytes: Int, percentage: Int) -> Bool {
+        Double(wal) < Double(megabytes) * 1_048_576
+            && Double(wal) < (Double(size) * Double(percentage) / 100).rounded(.down)
     }
 }

@@ -59,9 +59,9 @@ struct WALERestore: Sendable {
             logger.warning("\(error)")
             return error == .unreadable ? Self.later : Self.never
         }
-        guard let log = await logWritten(since: backup.start) else { return Self.never }
-        let figures = "the backup has \(backup.size) bytes, \(log) have been written since"
-        guard backup.isWorthIt(behind: log, megabytes: megabytes, percentage: percentage) else {
+        guard let wal = await walWritten(since: backup.start) else { return Self.never }
+        let figures = "the backup has \(backup.size) bytes, \(wal) have been written since"
+        guard backup.isWorthIt(behind: wal, megabytes: megabytes, percentage: percentage) else {
             logger.info("copying the leader is quicker: \(figures)")
             return Self.never
         }
@@ -71,7 +71,7 @@ struct WALERestore: Sendable {
 
     /// Bytes of WAL written since `start`. Zero without a leader's address (TOOL-027); nil when the leader is needed
     /// but can't be reached (TOOL-028).
-    private func logWritten(since start: LSN) async -> Int64? {
+    private func walWritten(since start: LSN) async -> Int64? {
         if leader.isEmpty { return 0 }
         for attempt in 0...retries {
             if attempt > 0 { await time.sleep(until: time.now + .seconds(1)) }
@@ -111,7 +111,7 @@ struct WALERestore: Sendable {
             logger.error("WAL-E could not fetch the backup: exit status \(status)")
             return status
         }
-        do throws(FileError) { try mendLogFolder() } catch {
+        do throws(FileError) { try mendWALFolder() } catch {
             logger.error("\(error)")
             return Self.never
         }
@@ -120,7 +120,7 @@ struct WALERestore: Sendable {
 
     /// Replaces a `pg_wal` link whose target doesn't exist: the backup may come from a machine with a separate WAL
     /// disk.
-    private func mendLogFolder() throws(FileError) {
+    private func mendWALFolder() throws(FileError) {
         let path = dataDirectory + "/pg_wal"
         if try FileReading.kind(path) != nil { return }
         if try FileReading.kind(path, followsLinks: false) == .link { try DurableFile.remove(path) }

@@ -14,7 +14,7 @@ package enum DataDirectoryObstacle: Error, Sendable, Hashable, CustomStringConve
         switch self {
         case .notOurs(let path, let owner, let us):
             "\(path) belongs to uid \(owner) and we are uid \(us): PostgreSQL only starts as the owner of its data "
-                + "directory. On a volume the mount point itself belongs to somebody else: let data_dir be a directory "
+                + "directory. On a volume the mount point itself belongs to another user: let data_dir be a directory "
                 + "below it, which is ours because we make it; an existing one needs chown -R \(us) by its owner"
         case .notChangeable(let path, let mode, let error):
             "\(path) has mode \(FileOwnership.text(mode: mode)), PostgreSQL wants 0700 or 0750, and: \(error). "

@@ -91,7 +91,9 @@ extension RecoveryConfiguration {
     private static func conninfoDifference(
         _ setting: String, _ wanted: ConnectionString?, _ running: RunningRecovery, _ server: LocalServer
     ) -> String? {
-        guard let wanted else { return setting.isEmpty ? nil : "primary_conninfo: set, but nobody is to be followed" }
+        guard let wanted else {
+            return setting.isEmpty ? nil : "primary_conninfo: set, but there is no upstream to follow"
+        }
         if setting.isEmpty { return "primary_conninfo: empty" }
         guard let written = ConnectionString(parsing: setting) else { return "primary_conninfo: not readable" }
         var current = written

@@ -72,7 +72,7 @@ enum ServerParameters {
     ]
 
     /// The settings of which a standby needs at least the values of the primary that wrote its WAL.
-    static var neededByLog: [String] { recorded.map(\.0) }
+    static var neededByWAL: [String] { recorded.map(\.0) }
 
     /// A standby must start with at least the values its primary had, or it stops at once (CFG-250). `controlData` are
     /// the lines of pg_controldata by their label.

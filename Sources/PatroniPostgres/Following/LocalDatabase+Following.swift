@@ -98,7 +98,7 @@ extension LocalDatabase {
         let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
         do throws(SQLError) {
             let connection = try await workConnection(by: deadline)
-            let rows = try await RunningSettings.read(ServerParameters.neededByLog, connection, by: deadline)
+            let rows = try await RunningSettings.read(ServerParameters.neededByWAL, connection, by: deadline)
             let running = Parameters(rows.map { ($0.name, $0.setting) })
             guard ServerParameters.raisedForStandby(running, controlData: lines).parameters != running else { return }
             log.info("Resuming paused WAL replay for PostgreSQL 14+")

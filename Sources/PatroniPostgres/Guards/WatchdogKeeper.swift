@@ -200,7 +200,7 @@ struct WatchdogKeeper {
         do throws(FileError) { return try body() } catch {
             throw WatchdogProblem(
                 saw: "\(error)",
-                remedy: "see whether somebody else uses \(order.settings.device), or name another device")
+                remedy: "see whether another program uses \(order.settings.device), or name another device")
         }
     }
 }

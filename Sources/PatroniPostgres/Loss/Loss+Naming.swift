@@ -71,7 +71,7 @@ struct Naming {
         entries[.init(database: file.database, number: file.number)]
     }
 
-    /// The table's number in the catalogue; nil: nobody knows it.
+    /// The table's number in the catalogue; nil: it is not known.
     func number(of file: RelationFile) -> UInt32? {
         (found.newFiles.contains(file) ? nil : names.files[file]?.number) ?? entry(of: file)?.number
     }

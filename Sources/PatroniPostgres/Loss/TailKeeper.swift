@@ -37,7 +37,7 @@ struct TailKeeper: Sendable {
             let known = await TableNames.ask(names, for: rows, by: time.now + .seconds(10), time: time)
             tail.problems += known.problems
             tail.isNamed = known.problems.isEmpty
-            // Tables of the catalogue that were rewritten look like anybody's until they have a name.
+            // Tables of the catalogue that were rewritten look like users' tables until they have a name.
             let catalogue = known.rewrittenCatalogue
             if !catalogue.isEmpty, let better = try? await read(fork, catalogue: catalogue) { rows = better.rows }
             tail.loss = Loss(rows, known)

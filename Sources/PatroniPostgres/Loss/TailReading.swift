@@ -9,7 +9,7 @@ struct TailReading: Sendable {
     let fork: LSN
     /// The server's WAL is known to reach this far at least.
     var reached = LSN.zero
-    /// Nobody waits longer for the rows than this: what is left out is said.
+    /// The longest wait for the rows; the answer says what is left out.
     let deadline: Moment
     let time: any TimeSource
     /// A task that is called off has to end soon.

@@ -35,7 +35,7 @@ struct WALFolder: WALSource, Sendable {
 
     /// The name of the file that holds the segment; nil: it is gone.
     func file(of segment: UInt64) -> String? {
-        let piece = LogPiece(start: start(of: segment), count: 0)
+        let piece = WALPiece(start: start(of: segment), count: 0)
         return timelines.lazy.map { piece.file($0, segment: segmentSize) }.first { FileReading.exists("\(path)/\($0)") }
     }
 

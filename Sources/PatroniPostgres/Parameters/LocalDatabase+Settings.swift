@@ -76,7 +76,8 @@ extension LocalDatabase {
                 guard number == reloads, self.postmaster?.pid == postmaster.pid, found != pendingRestart else { return }
                 let others = found.changes.keys.filter { pendingRestart[$0] == nil }.sorted()
                 if !others.isEmpty {
-                    log.info("changed by somebody else, and waiting for a restart: \(others.joined(separator: ", "))")
+                    log.info(
+                        "changed outside of this agent, and waiting for a restart: \(others.joined(separator: ", "))")
                 }
                 pendingRestart = found
                 news.yield()

@@ -42,7 +42,7 @@ struct PostmasterFailure: Sendable {
             if let complaint = await file.complaint(by: deadline) { return complaint }
             await time.sleep(until: time.now + .milliseconds(50))
         }
-        return "PostgreSQL ended while starting\(ending); its log tells why: \(file.path)"
+        return "PostgreSQL ended while starting\(ending); the server's log tells why: \(file.path)"
     }
 
     /// What PostgreSQL says against its settings and files; nil when they are in order.

@@ -27,7 +27,7 @@ struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
                 guard words.contains(where: { $0 == dataDirectory || $0.hasSuffix("=" + dataDirectory) }) else {
                     continue
                 }
-                if !isHelperOfNobody(process) { return StrayProgram(name: name, pid: process.pid) }
+                if !isOrphanedHelper(process) { return StrayProgram(name: name, pid: process.pid) }
                 kill(process.pid, SIGKILL)
             }
             return nil
@@ -36,7 +36,7 @@ struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
 
     /// pg_basebackup receives WAL in a second process. Without the first, which leads their session, that one would go on
     /// for ever to no purpose.
-    private static func isHelperOfNobody(_ process: ProcessEntry) -> Bool {
+    private static func isOrphanedHelper(_ process: ProcessEntry) -> Bool {
         process.session != process.pid && ProcessTable.entry(process.session)?.isAlive != true
     }
 }

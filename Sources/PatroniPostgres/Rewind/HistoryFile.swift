@@ -32,11 +32,11 @@ enum HistoryFile {
     }
 
     /// Removes the histories and the WAL of all timelines after this one. Returns how many files that were. Blocking.
-    static func removeLog(after timeline: Timeline, in wal: String) throws(FileError) -> Int {
+    static func removeWAL(after timeline: Timeline, in wal: String) throws(FileError) -> Int {
         var count = 0
         for name in try FileReading.names(in: wal) {
-            let isLog = name.utf8.count >= 24 && name.prefix(24).allSatisfy { $0.isHexDigit }
-            guard isLog || name.hasSuffix(".history"), let number = UInt32(name.prefix(8), radix: 16),
+            let isWAL = name.utf8.count >= 24 && name.prefix(24).allSatisfy { $0.isHexDigit }
+            guard isWAL || name.hasSuffix(".history"), let number = UInt32(name.prefix(8), radix: 16),
                 Timeline(number) > timeline
             else { continue }
             try DurableFile.remove(wal + "/" + name)

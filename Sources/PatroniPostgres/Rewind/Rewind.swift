@@ -71,7 +71,7 @@ struct Rewind: Sendable {
             verdict = DivergenceCheck.judge(verdict, bytes: bytes, of: part)
         }
         if isStopped, verdict == .same {
-            await removeForeignLog(after: local, identity.timeline, history, leader, by: deadline)
+            await removeForeignWAL(after: local, identity.timeline, history, leader, by: deadline)
         }
         guard case .dependsOnCheckpointEnd(let switchpoint) = verdict,
             case .formerPrimary(let timeline, let checkpoint) = local
@@ -102,7 +102,7 @@ struct Rewind: Sendable {
     ) async -> LogComparison {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(source(leader), by: deadline, time: time)
-            let found = await LogBytes(wal: server.files.wal, leader: connection)
+            let found = await WALBytes(wal: server.files.wal, leader: connection)
                 .compare(
                     part, ours: ours.filter { $0 > part.timeline }, theirs: theirs.filter { $0 > part.timeline },
                     by: deadline)

@@ -30,7 +30,7 @@ extension LocalDatabase {
             if let parameters { await returnToArchive(parameters) }
             return
         }
-        if hasEndedInPromotion { throw JobFailure("PostgreSQL ended during the promotion; its own log tells why") }
+        if hasEndedInPromotion { throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why") }
         // The agent is ending in maintenance mode: the server finishes its promotion by itself.
         if Permission.current.isCalledOff { throw JobFailure("called off during the promotion") }
         // The promotion might still succeed, when another member may lead.

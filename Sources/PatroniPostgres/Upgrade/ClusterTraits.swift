@@ -31,7 +31,7 @@ struct ClusterTraits: Sendable, Hashable {
         self.superuser = superuser
     }
 
-    /// For initdb of this version. Nobody but this user reaches the new server before it has the old one's access rules.
+    /// For initdb of this version. Only this user reaches the new server before it has the old one's access rules.
     func initdbOptions(version: Int) -> [String] {
         var options = [
             "--encoding=\(encoding)", "--lc-collate=\(collation)", "--lc-ctype=\(characterType)",

@@ -51,8 +51,8 @@ struct ConvertedDatabase: Sendable, Hashable {
         return old
     }
 
-    /// pg_upgrade renames the control file before it links the first table, so that nobody starts the old database by mistake. As
-    /// long as the new one has served nobody, the old one is whole.
+    /// pg_upgrade renames the control file before it links the first table, so that the old database is not started by mistake. As
+    /// long as the new one has served no client, the old one is whole.
     static func reviveOld(_ data: String) throws(FileError) {
         let control = "\(data)/global/pg_control"
         if !FileReading.exists(control), FileReading.exists(control + ".old") {

@@ -9,7 +9,7 @@ struct UpgradeFacts: Sendable {
     var isPrimary: Bool
     var traits: ClusterTraits
     var preloaded: String
-    /// Setting → default, and those that somebody has set.
+    /// Setting → default, and those that are set.
     var defaults: [String: String]
     var configured: Set<String>
     /// Settings of single roles and databases: the new version has to accept them all.

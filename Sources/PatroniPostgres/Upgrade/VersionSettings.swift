@@ -40,7 +40,7 @@ struct VersionOffer: Sendable, Hashable {
             || defaults.keys.contains { $0.lowercased() == setting.lowercased() }
     }
 
-    /// `name old → new`, where the default of a setting that nobody has set is another one here. Places of files and the like
+    /// `name old → new`, where the default of a setting that is not set is another one here. Places of files and the like
     /// depend on how PostgreSQL was built.
     func changedDefaults(from old: [String: String]) -> [String] {
         old.keys.sorted().compactMap { name in

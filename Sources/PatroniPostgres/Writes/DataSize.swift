@@ -7,9 +7,9 @@ import PatroniPlatform
 /// PostgreSQL looks at each file of each database for that, so it is asked seldom.
 actor DataSize {
     private static let lifetime: Duration = .seconds(600)
-    /// Those who ask wait this long for an answer that no earlier question has brought.
+    /// Clients wait this long for an answer that no earlier question has brought.
     private static let patience: Duration = .milliseconds(500)
-    /// A server with millions of files needs longer than anybody waits; its answer is for the next question.
+    /// A server with millions of files needs longer than a client waits; its answer is for the next question.
     private static let limit: Duration = .seconds(60)
 
     private let time: any TimeSource

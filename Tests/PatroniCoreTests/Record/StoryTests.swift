@@ -45,7 +45,7 @@ import Testing
         #expect(
             story.text(zone: { _ in 0 }) == """
                 beta became the leader after alpha (2026-11-21, 1.01 s)
-                  12:00:08.000  nobody holds the leader key (it was alpha's, last seen 3.00 s ago, ttl 30 s)
+                  12:00:08.000  no member holds the leader key (it was alpha's, last seen 3.00 s ago, ttl 30 s)
                   12:00:08.000  asked alpha: no answer; gamma: 0/5A on timeline 1, not ahead (2.0 ms)
                   12:00:08.002  the leader key: it is ours (2.0 ms)
                                 rule leader-race/healthiest: Nobody we can reach is ahead of us.

@@ -5,21 +5,21 @@ import PatroniCore
 import PatroniPlatform
 
 /// A few bytes of WAL within one segment.
-struct LogPiece: Sendable, Hashable {
+struct WALPiece: Sendable, Hashable {
     var start: LSN
     var count: Int
 
     /// What is worth looking at between two positions: the first record, and the last page before the end.
-    static func pieces(from begin: LSN, to end: LSN, segment: UInt64) -> [LogPiece] {
+    static func pieces(from begin: LSN, to end: LSN, segment: UInt64) -> [WALPiece] {
         guard begin < end, segment > 0 else { return [] }
-        var pieces: [LogPiece] = []
+        var pieces: [WALPiece] = []
         if begin > .zero {
             let reach = min(begin.rawValue + 1024, end.rawValue, (begin.rawValue / segment + 1) * segment)
-            pieces.append(LogPiece(start: begin, count: Int(reach - begin.rawValue)))
+            pieces.append(WALPiece(start: begin, count: Int(reach - begin.rawValue)))
         }
         let last = (end.rawValue - 1) / segment * segment
         let start = max(begin.rawValue, last, end.rawValue > 8192 ? end.rawValue - 8192 : 0)
-        pieces.append(LogPiece(start: LSN(start), count: Int(end.rawValue - start)))
+        pieces.append(WALPiece(start: LSN(start), count: Int(end.rawValue - start)))
         return pieces
     }
 
@@ -34,7 +34,7 @@ struct LogPiece: Sendable, Hashable {
 }
 
 /// Compares through a connection to the leader, whose user may read files as pg_rewind does.
-struct LogBytes {
+struct WALBytes {
     let wal: String
     let leader: SQLConnection
 
@@ -54,7 +54,7 @@ struct LogBytes {
                 return .unknown("the leader does not tell the size of its WAL files")
             }
             var answer = LogComparison.unknown("the WAL of timeline \(part.timeline) is gone")
-            for piece in LogPiece.pieces(from: part.begin, to: part.end, segment: UInt64(size)) {
+            for piece in WALPiece.pieces(from: part.begin, to: part.end, segment: UInt64(size)) {
                 guard let own = await own(piece, [part.timeline] + ours, UInt64(size), by: deadline),
                     own.contains(where: { $0 != 0 }),
                     let other = try await other(piece, [part.timeline] + theirs, UInt64(size), by: deadline)
@@ -67,7 +67,7 @@ struct LogBytes {
     }
 
     private func own(
-        _ piece: LogPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
+        _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async -> [UInt8]? {
         for timeline in timelines {
             let path = wal + "/" + piece.file(timeline, segment: segment)
@@ -81,7 +81,7 @@ struct LogBytes {
 
     /// The leader's bytes; nil when no file has all of them.
     private func other(
-        _ piece: LogPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
+        _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async throws(SQLError) -> [UInt8]? {
         for timeline in timelines {
             let rows = try await leader.query(

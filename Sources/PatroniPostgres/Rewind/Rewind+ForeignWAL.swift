@@ -8,7 +8,7 @@ extension Rewind {
     /// A server that starts follows the newest timeline that its files know of, whatever its control data say. If that is
     /// not the leader's, though it may have the same number, its files are removed, as pg_rewind would do, which sees no
     /// need to act here. What they hold was never replayed.
-    func removeForeignLog(
+    func removeForeignWAL(
         after local: LocalPosition, _ leaderTimeline: Timeline, _ history: TimelineHistory?, _ leader: ServerAddress,
         by deadline: Moment
     ) async {
@@ -28,11 +28,11 @@ extension Rewind {
     private func remove(after timeline: Timeline, _ wal: String) async {
         do throws(FileError) {
             let removed = try await changeOffPool(wal) { () throws(FileError) -> Int in
-                try HistoryFile.removeLog(after: timeline, in: wal)
+                try HistoryFile.removeWAL(after: timeline, in: wal)
             }
             logger.warning(
                 "removed \(removed) WAL files that were received after timeline \(timeline) and that the leader never wrote"
             )
-        } catch { logger.error("log that the leader never wrote could not be removed: \(error)") }
+        } catch { logger.error("WAL that the leader never wrote could not be removed: \(error)") }
     }
 }
