@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
+import PatroniPlatform
 
 struct LostCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -25,7 +26,7 @@ struct LostListCommand: ControlCommand {
         let view = try await session.cluster(try session.scope(clusterName), session.group(group))
         var report = LostReport(history: view.cluster.history?.rows ?? [])
         for member in view.members(.any) { report.add(await session.losses(of: member)) }
-        session.terminal.write(report.text(format, zone: LocalTime.offset))
+        session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
         if report.answers == 0 { throw .failed("no member could be asked") }
     }
 }
@@ -45,13 +46,15 @@ struct LostShowCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(try session.scope(clusterName), session.group(group))
         let members = view.members(.any).filter { member == nil || $0.name.text == member }
-        if members.isEmpty { throw .failed("\(member ?? "nobody") is not a member of cluster") }
+        if members.isEmpty {
+            throw .failed(member.map { "\($0) is not a member of cluster" } ?? "the cluster has no members")
+        }
         var found: [LostChanges] = []
         var answers = 0
         for member in members {
             do throws(HTTPFailure) {
                 let answer = try await session.send(.get, "lost?changes", to: member, within: .seconds(60))
-                if let lost = (try? JSON.parse(answer.body))?["lost"]?.array {
+                if let lost = answer.json?["lost"]?.array {
                     found += lost.compactMap { LostChanges(json: $0) }
                     answers += 1
                 } else {
@@ -74,7 +77,7 @@ extension ControlSession {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "lost", to: member, within: .seconds(10))
             // Others take the path for a health check, and answer with their status.
-            guard let tails = (try? JSON.parse(answer.body))?["lost"]?.array else {
+            guard let tails = answer.json?["lost"]?.array else {
                 let isHealthCheck = answer.isSuccess || answer.status == 503
                 let why = isHealthCheck ? "it runs another program, or an older version" : "status \(answer.status)"
                 return .complaint("\(member.name) can't tell: \(why)")
@@ -90,8 +93,6 @@ struct LostReport {
     private(set) var tails: [LostTail] = []
     private(set) var answers = 0
     private(set) var complaints: [String] = []
-
-    init(history: [TimelineHistory.Row]) { self.history = history }
 
     enum Answer {
         case tails([LostTail])
@@ -114,10 +115,8 @@ struct LostReport {
         case .tsv: return table(zone, "; ").machineText(format, leavesOutEmpty: false)
         case .pretty: break
         }
-        var text = tails.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
-        let notes = self.notes
-        if !notes.isEmpty { text += notes.map { $0 + "\n" }.joined() }
-        return text
+        let text = tails.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
+        return text + notes.map { $0 + "\n" }.joined()
     }
 
     /// `separator`: between two tables of one cell.

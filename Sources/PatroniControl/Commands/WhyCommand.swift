@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
+import PatroniPlatform
 
 struct WhyCommand: ControlCommand {
     static let configuration = CommandConfiguration(
@@ -21,26 +22,26 @@ struct WhyCommand: ControlCommand {
         var look = ClusterLook(scope, group, session)
         try await look.readStore(within: .seconds(5))
         // The members know their stories without the store.
-        if memberName == nil || look.picture.storeTrouble != nil { await look.askMembers() }
-        let picture = look.picture
-        var members = picture.view.cluster.members
-        if let trouble = picture.storeTrouble, members.isEmpty { throw .failed(trouble) }
+        if memberName == nil || look.facts.storeTrouble != nil { await look.askMembers() }
+        let facts = look.facts
+        var members = facts.cluster.members
+        if let trouble = facts.storeTrouble, members.isEmpty { throw .failed(trouble) }
         if let memberName {
             members = members.filter { $0.name.text == memberName }
             if members.isEmpty { throw .failed("\(memberName) is not a member of cluster") }
         }
         var report = WhyReport(
-            scope: scope, leader: picture.view.leaderName, isAboutOneMember: memberName != nil, answers: [])
+            scope: scope, leader: facts.cluster.leaderName, isAboutOneMember: memberName != nil, answers: [])
         for member in members {
-            if let account = picture.accounts[member.name] {
+            if let account = look.accounts[member.name] {
                 report.answers.append(account)
             } else {
                 report.answers.append(await session.why(member))
             }
         }
-        if memberName == nil { report.headline = Assessment(picture.facts).headline(at: session.now) }
-        report.isStoreSilent = picture.storeTrouble != nil
-        session.show(report.text(zone: LocalTime.offset), report.json, format)
+        if memberName == nil { report.headline = Assessment(facts).headline(at: session.now) }
+        report.isStoreSilent = facts.storeTrouble != nil
+        session.show(report.text(zone: LocalTimeZone.offset), report.json, format)
         if report.answers.allSatisfy({ $0.page == nil }) { throw .failed("no member could be asked") }
     }
 }
@@ -50,11 +51,12 @@ extension ControlSession {
     func why(_ member: Member) async -> WhyReport.Answer {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "why", to: member, within: .seconds(5))
-            let page = try? JSON.parse(answer.body)
-            guard page?["recent"] != nil else { return WhyReport.Answer(member.name, .keepsNoRecord) }
-            return WhyReport.Answer(member.name, .page(page ?? .null))
+            guard let page = answer.json, page["recent"] != nil else {
+                return WhyReport.Answer(member: member.name, kind: .keepsNoRecord)
+            }
+            return WhyReport.Answer(member: member.name, kind: .page(page))
         } catch {
-            return WhyReport.Answer(member.name, .unreachable("\(error)"))
+            return WhyReport.Answer(member: member.name, kind: .unreachable("\(error)"))
         }
     }
 }
@@ -71,11 +73,6 @@ struct WhyReport: Sendable {
 
         var member: MemberName
         var kind: Kind
-
-        init(_ member: MemberName, _ kind: Kind) {
-            self.member = member
-            self.kind = kind
-        }
 
         var page: JSON? { if case .page(let page) = kind { page } else { nil } }
         var lastChange: Story? { Story(json: page?["last_change"]) }
@@ -130,7 +127,7 @@ struct WhyReport: Sendable {
         } else {
             let change = leaderChange
             let whose = leader.map { "how \($0) became the leader" } ?? "a change of leader"
-            parts.append(change?.text(zone: zone) ?? "Nobody who could be asked has seen \(whose).\n")
+            parts.append(change?.text(zone: zone) ?? "No member that could be asked has seen \(whose).\n")
             let others = answers.compactMap { answer -> String? in
                 guard answer.member != change?.member, let story = answer.lastChange else { return nil }
                 let last = story.lines.last.map { ": \($0.text)" } ?? ""
@@ -150,7 +147,7 @@ struct WhyReport: Sendable {
     private func losses(since change: Story?) -> [String] {
         answers.compactMap { answer in
             guard let lost = answer.page?["lost"], let text = lost["text"]?.string, let change,
-                case .absolute(let at)? = lost["at"]?.string.flatMap(WallTime.parse), at >= change.began
+                let at = lost["at"]?.wallTime, at >= change.began
             else { return nil }
             return "\(text)\(lost["transactions"] == 0 ? "" : " (patronictl lost)")\n"
         }
@@ -171,7 +168,7 @@ struct WhyReport: Sendable {
             let lines = members.compactMap { $0["text"]?.string.map { "    \($0)\n" } }
             return "  as \(answer.member) sees it:\n" + lines.joined()
         }
-        return "Nobody leads \(scope).\n" + views.joined()
+        return "No member leads \(scope).\n" + views.joined()
     }
 
     // MARK: for programs

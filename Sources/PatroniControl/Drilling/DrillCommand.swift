@@ -18,7 +18,7 @@ struct DrillCommand: ControlCommand {
         discussion: """
             failover: the leader's PostgreSQL is ended as in a crash, and its agent is silent until another member leads. switchover: an \
             ordinary one. Meanwhile a client of the drill writes into a table of its own, which is dropped afterwards. Refused when \
-            patronictl ready says no. Exit status 0: all went as what-if had foreseen; 1: it cost more, or was refused; 3: nobody can tell \
+            patronictl ready says no. Exit status 0: all went as what-if had foreseen; 1: it cost more, or was refused; 3: it is not known \
             whether the cluster would survive it.
             """)
 
@@ -52,11 +52,8 @@ struct DrillCommand: ControlCommand {
         let (forecast, _) = try await foresee(scope, session)
         for line in forecast.lines { session.terminal.complain(line) }
         let when = schedule.map { " at \($0.shown)" } ?? " now"
-        if !force.isForced,
-            try await !session.terminal.confirm("Are you sure you want a \(kind.rawValue) of \(scope)\(when)?")
-        {
-            throw .failed("Aborted drill")
-        }
+        let question = "Are you sure you want a \(kind.rawValue) of \(scope)\(when)?"
+        if !force.isForced { try await session.terminal.require(question, else: "Aborted drill") }
         if let schedule { await session.time.sleep(until: session.time.now + (schedule.time - session.now)) }
         // The cluster may have changed while the command waited.
         let (last, live) = try await foresee(scope, session)

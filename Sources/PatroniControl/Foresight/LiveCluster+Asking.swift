@@ -2,42 +2,33 @@
 
 import PatroniCore
 import PatroniHTTP
+import PatroniPlatform
 import PatroniPorts
 
 extension ControlSession {
     func live(_ scope: String, _ group: Int?) async throws(ControlError) -> LiveCluster {
         let view = try await cluster(scope, group)
-        let reports = await withTaskGroup(of: (MemberName, MemberReport?).self) { group in
-            for member in view.cluster.members {
-                group.addTask { (member.name, await self.report(of: member)) }
-            }
-            var found: [MemberName: MemberReport] = [:]
-            for await (name, report) in group { found[name] = report }
-            return found
-        }
-        return try live(view, reports, group)
+        let reports = await view.cluster.members.askAll { await self.report(of: $0) }.compactMapValues(\.self)
+        return try live(view.cluster, reports, scope, group)
     }
 
     /// From what the members have answered already.
-    func live(in picture: ClusterPicture, _ group: Int?) throws(ControlError) -> LiveCluster {
-        try live(
-            picture.view, picture.answers.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }, group)
+    func live(in facts: ClusterFacts, _ group: Int?) throws(ControlError) -> LiveCluster {
+        let reports = facts.answers.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }
+        return try live(facts.cluster, reports, facts.scope, group)
     }
 
     private func live(
-        _ view: ClusterView, _ reports: [MemberName: MemberReport], _ group: Int?
+        _ cluster: Cluster, _ reports: [MemberName: MemberReport], _ scope: String, _ group: Int?
     ) throws(ControlError) -> LiveCluster {
-        let settings = view.settings
+        let settings = cluster.settings
         // A Consul session can end at any time between half its TTL and the whole.
-        let shortest = try store(view.scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
+        let shortest = try store(scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
-            cluster: view.cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)
+            cluster: cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)
     }
 
     private func report(of member: Member) async -> MemberReport? {
-        guard let answer = try? await send(.get, "patroni", to: member, within: .seconds(3)),
-            let page = try? JSON.parse(answer.body)
-        else { return nil }
-        return MemberReport(statusPage: page)
+        await page("patroni", of: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
     }
 }

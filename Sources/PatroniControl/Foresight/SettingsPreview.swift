@@ -40,16 +40,8 @@ struct SettingsPreview {
         }
     }
 
-    private static func leaves(_ table: JSONObject, at prefix: String = "") -> [String: JSON] {
-        var found: [String: JSON] = [:]
-        for (key, value) in table.pairs {
-            if let inner = value.object, !inner.isEmpty {
-                found.merge(leaves(inner, at: "\(prefix)\(key).")) { $1 }
-            } else {
-                found[prefix + key] = value
-            }
-        }
-        return found
+    private static func leaves(_ table: JSONObject) -> [String: JSON] {
+        Dictionary(table.leaves.map { ($0.path, $0.value) }) { $1 }
     }
 
     /// Only parameters that must be equal on all members; for others `patronictl list` shows a pending restart afterwards.
@@ -64,7 +56,7 @@ struct SettingsPreview {
         if changes.isEmpty { return ["Nothing would change."] }
         var lines = ["These settings would change:"] + changes.map { "  \($0.text)" }
         lines += doubts.map { "  \($0)" }
-        lines += ["", atOnce.isEmpty ? "Nobody would do anything else than now." : "At once:"]
+        lines += ["", atOnce.isEmpty ? "No member would act differently." : "At once:"]
         lines += atOnce.map { "  \($0)" }
         for (now, then) in events {
             lines += ["", "If \(now.event.text):"]

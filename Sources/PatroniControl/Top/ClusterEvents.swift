@@ -8,13 +8,13 @@ struct ClusterEvent: Hashable {
     var isFailure = false
 
     /// The newest first.
-    static func all(in picture: ClusterPicture) -> [ClusterEvent] {
+    static func all(in facts: ClusterFacts) -> [ClusterEvent] {
         var events: Set<ClusterEvent> = []
         var takeovers: [Story] = []
-        for (name, answer) in picture.answers {
+        for (name, answer) in facts.answers {
             guard let why = answer.why else { continue }
             for story in [why["last_leader_change"], why["last_change"]].compactMap({ Story(json: $0) }) {
-                events.insert(ClusterEvent(at: story.ended + (.zero - answer.clockAhead), text: story.inOneLine))
+                events.insert(ClusterEvent(at: story.ended - answer.clockAhead, text: story.inOneLine))
                 if story.isTakeover { takeovers.append(story) }
             }
             if let failure = why["last_failure"], let task = failure["task"]?.string,
@@ -23,11 +23,11 @@ struct ClusterEvent: Hashable {
                 let reason = failure["why"]?.string ?? "no reason"
                 events.insert(
                     ClusterEvent(
-                        at: at + (.zero - answer.clockAhead), text: "\(name): \(task) failed: \(reason)",
+                        at: at - answer.clockAhead, text: "\(name): \(task) failed: \(reason)",
                         isFailure: true))
             }
         }
-        for row in picture.view.cluster.history?.rows.suffix(20) ?? [] {
+        for row in facts.cluster.history?.rows.suffix(20) ?? [] {
             guard let leader = row.newLeader, let at = row.time.flatMap(WallTime.init(text:)) else { continue }
             let isTold = takeovers.contains { story in
                 guard let timeline = story.timeline else { return abs((at - story.ended).wholeSeconds) < 120 }

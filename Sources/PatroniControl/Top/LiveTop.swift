@@ -9,7 +9,7 @@ import Synchronization
 struct LiveTop {
     private enum News: Sendable {
         case keys([TopKey])
-        case picture(ClusterPicture)
+        case facts(ClusterFacts)
         case said([String])
         /// A second has passed: the clock and the lease's remaining time are redrawn.
         case tick
@@ -36,8 +36,7 @@ struct LiveTop {
         do throws(Errno) { try FullScreen.take() } catch {
             throw .failed("The terminal can't be used: \(error)")
         }
-        let result: Result<Void, ControlError>
-        do throws(ControlError) { result = .success(try await show()) } catch { result = .failure(error) }
+        let result = await Result.of { () async throws(ControlError) in try await show() }
         FullScreen.giveBack()
         await session.close()
         try result.get()
@@ -56,7 +55,7 @@ struct LiveTop {
             },
         ]
         defer { for source in sources { source.cancel() } }
-        var model = TopModel(ClusterLook(scope, group, session).picture)
+        var model = TopModel(facts: ClusterLook(scope, group, session).facts)
         var (shown, isKnown) = ("", false)
         for await one in stream {
             switch one {
@@ -68,7 +67,7 @@ struct LiveTop {
                     case nil: break
                     }
                 }
-            case .picture(let picture): (model.picture, isKnown) = (picture, true)
+            case .facts(let facts): (model.facts, isKnown) = (facts, true)
             case .said(let lines): model.hear(lines)
             case .failed(let error): throw error
             case .terminalGone: return
@@ -101,9 +100,9 @@ struct LiveTop {
                 return
             }
             // The store's news is shown at once; silent members delay only their own answers.
-            if !watch.picture.answers.isEmpty { news.yield(.picture(watch.picture)) }
+            if !watch.facts.answers.isEmpty { news.yield(.facts(watch.facts)) }
             await watch.askMembers()
-            news.yield(.picture(watch.picture))
+            news.yield(.facts(watch.facts))
             await session.time.sleep(until: start + .seconds(1))
         }
     }
@@ -120,15 +119,10 @@ struct LiveTop {
         }
         let session = ControlSession(
             terminal: terminal, configuration: session.configuration, time: session.time, logger: session.logger)
-        var lines: [String]
-        do throws(ControlError) {
-            try await command.execute(session)
-            lines = terminal.lines
-        } catch {
-            lines = terminal.lines + [error.message].compactMap(\.self)
+        do throws(ControlError) { try await session.run(command) } catch {
+            return terminal.lines + [error.message].compactMap(\.self)
         }
-        await session.close()
-        return lines
+        return terminal.lines
     }
 }
 
@@ -140,8 +134,10 @@ final class QuietTerminal: Terminal {
 
     var isScreen: Bool { false }
 
+    /// Without empty lines at both ends.
     var lines: [String] {
-        state.withLock { $0.text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init) }.trimmed
+        let all = state.withLock { $0.text }.split(separator: "\n", omittingEmptySubsequences: false)
+        return all.drop(while: \.isEmpty).dropLast(while: \.isEmpty).map(String.init)
     }
 
     func write(_ text: String) { state.withLock { $0.text += text } }
@@ -157,15 +153,5 @@ final class QuietTerminal: Terminal {
                     ..<(state.text.lastIndex(of: "\n").map { state.text.index(after: $0) } ?? state.text.startIndex)])
             return state.answers.isEmpty ? "" : state.answers.removeFirst()
         }
-    }
-}
-
-extension [String] {
-    /// Without empty lines at both ends.
-    fileprivate var trimmed: [String] {
-        var lines = self[...]
-        while lines.first?.isEmpty == true { lines.removeFirst() }
-        while lines.last?.isEmpty == true { lines.removeLast() }
-        return Array(lines)
     }
 }

@@ -23,15 +23,7 @@ struct TopCommand: ControlCommand {
         var watch = ClusterLook(scope, session.group(group), session)
         try await watch.readStore()
         await watch.askMembers()
-        let screen = TopScreen(TopModel(watch.picture), now: session.now, width: 120, height: nil)
-        for line in screen.lines { session.terminal.echo(line.text.trimmedEnd) }
-    }
-}
-
-extension String {
-    fileprivate var trimmedEnd: String {
-        var text = self[...]
-        while text.last == " " { text.removeLast() }
-        return String(text)
+        let screen = TopScreen(TopModel(facts: watch.facts), now: session.now, width: 120, height: nil)
+        for line in screen.lines { session.terminal.echo(String(line.text.dropLast { $0 == " " })) }
     }
 }

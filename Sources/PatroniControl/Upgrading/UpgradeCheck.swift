@@ -13,19 +13,11 @@ struct UpgradeCheck {
 
     /// Asks all members at once; each tries the new version on its machine.
     init(_ view: ClusterView, _ question: UpgradeQuestion, _ session: ControlSession) async {
-        (version, leader) = (question.version, view.leaderName)
-        lookAtCluster(view)
-        members = await withTaskGroup(of: (MemberName, UpgradeReport).self) { group in
-            for member in view.cluster.members {
-                group.addTask { (member.name, await Self.ask(member, question, session)) }
-            }
-            return await group.reduce(into: []) { $0.append((name: $1.0, report: $1.1)) }
-                .sorted { $0.name < $1.name }
-        }
-        lookAtReceivers(view)
+        let answers = await view.cluster.members.askAll { await Self.ask($0, question, session) }
+        self.init(
+            view, version: question.version, answers: answers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 
-    /// Tests give the members' answers themselves.
     init(_ view: ClusterView, version: Int, answers: [(name: MemberName, report: UpgradeReport)]) {
         (self.version, leader, members) = (version, view.leaderName, answers)
         lookAtCluster(view)
@@ -36,7 +28,7 @@ struct UpgradeCheck {
     var pause: Duration? { members.first { $0.name == leader }?.report.pause }
 
     private mutating func lookAtCluster(_ view: ClusterView) {
-        if leader == nil { cluster.note(.obstacle, "nobody leads: patronictl why tells more") }
+        if leader == nil { cluster.note(.obstacle, "no member leads: patronictl why tells more") }
         if view.settings.isPaused { cluster.note(.obstacle, "the cluster is in maintenance mode: patronictl resume") }
         if view.isCitus { cluster.note(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once") }
         if let remote = view.settings.standbyCluster {
@@ -73,7 +65,7 @@ struct UpgradeCheck {
             if answer.status == 501 || answer.status == 404 {
                 return obstacle("its program knows no upgrades: install this version of patroni there first")
             }
-            guard answer.isSuccess, let report = (try? JSON.parse(answer.body)).flatMap(UpgradeReport.init(json:))
+            guard answer.isSuccess, let report = answer.json.flatMap(UpgradeReport.init(json:))
             else {
                 return obstacle("it answers \(answer.status): \(answer.text.prefix(200))")
             }
@@ -87,15 +79,11 @@ struct UpgradeCheck {
         for (name, report) in [("cluster", cluster)] + members.map({ ($0.name.text, $0.report) }) {
             for finding in report.findings {
                 let mark = finding.weight == .obstacle ? "NO" : finding.weight.rawValue
-                lines.append("\(name)  \(mark.padding(6)) \(finding.text)")
+                lines.append("\(name)  \(mark.padded(max(6, mark.count))) \(finding.text)")
             }
         }
         if !isPossible { return lines + ["", "The upgrade can't begin: see what is marked NO. Nothing has changed."] }
         let away = pause.map { "about \($0.wholeSeconds) s" } ?? "some seconds"
         return lines + ["", "The upgrade to PostgreSQL \(version) can begin. Writes will be away for \(away)."]
     }
-}
-
-extension String {
-    fileprivate func padding(_ width: Int) -> String { self + String(repeating: " ", count: max(0, width - count)) }
 }

@@ -16,6 +16,8 @@ package struct WallTime: Sendable, Hashable, Comparable, Codable {
         WallTime(microseconds: left.microseconds + right.inNanoseconds / 1000)
     }
 
+    package static func - (left: WallTime, right: Duration) -> WallTime { left + (.zero - right) }
+
     package var secondsSince1970: Int64 { microseconds.flooredDivision(by: 1_000_000).quotient }
 }
 
@@ -107,13 +109,5 @@ extension Int64 {
     func flooredDivision(by divisor: Int64) -> (quotient: Int64, remainder: Int64) {
         let (quotient, remainder) = quotientAndRemainder(dividingBy: divisor)
         return remainder < 0 ? (quotient - 1, remainder + divisor) : (quotient, remainder)
-    }
-}
-
-extension Int {
-    /// The number with leading zeros up to `width` digits.
-    package func padded(_ width: Int) -> String {
-        let text = String(self)
-        return String(repeating: "0", count: Swift.max(0, width - text.count)) + text
     }
 }

@@ -38,10 +38,7 @@ extension Postmaster {
     /// Where the server listens by its own account, when that is not what `wanted` says: it may have been started
     /// before the settings were changed, and by an agent that is gone.
     package func place(unlike wanted: ServerPlace, by deadline: Moment) async -> ServerPlace? {
-        let directory = dataDirectory
-        let file = await offPool(by: deadline) { () -> PostmasterFile? in PostmasterFile.read(directory) } ?? nil
-        guard let file, file.pid == pid else { return nil }
-        return file.place(unlike: wanted)
+        await file(by: deadline)?.place(unlike: wanted)
     }
 }
 
@@ -54,7 +51,7 @@ extension PostmasterFile {
             if wanted.connectAddress.port == wanted.port { place.connectAddress.port = port }
             if let socketDirectory { place.socketDirectories = socketDirectory }
         }
-        let addresses = wanted.listenAddresses.split(separator: ",").map { String($0).trimmedSpaces }
+        let addresses = wanted.listenAddresses.split(separator: ",").map(\.trimmed)
         if let listenAddress, !addresses.contains(listenAddress) { place.listenAddresses = listenAddress }
         return place == wanted ? nil : place
     }

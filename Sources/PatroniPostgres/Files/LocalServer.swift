@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniCore
+import PatroniPlatform
 
 /// This member's PostgreSQL as the configuration describes it. A plain value: make a new one after a reload.
 struct LocalServer: Sendable, Equatable {
@@ -11,22 +12,17 @@ struct LocalServer: Sendable, Equatable {
     /// As in `server_version_num`; of a stopped server: the programs' version, or that of PG_VERSION when they differ.
     var version: Int
 
-    init(scope: String, name: MemberName, settings: PostgresSettings, version: Int) {
-        self.scope = scope
-        self.name = name
-        self.settings = settings
-        self.version = version
-    }
-
-    init(_ configuration: AgentConfiguration, version: Int) {
-        self.init(
-            scope: configuration.scope, name: configuration.name, settings: configuration.postgres, version: version)
-    }
-
     var files: ServerFiles { ServerFiles(settings) }
 
     /// The user that may read what pg_rewind needs: the rewind user, or the superuser when there is none (HA-248).
     var rewindUser: PostgresUser { settings.rewind ?? settings.superuser }
+
+    /// A connection to the leader's server. The one that answers must be writable, even if names point elsewhere by now.
+    func connection(toLeader address: ServerAddress, as user: PostgresUser) -> ConnectionString {
+        var connection = ConnectionString(to: address, as: user, database: settings.database)
+        connection["target_session_attrs"] = "read-write"
+        return connection
+    }
 }
 
 /// Where the files of one server are.
@@ -58,15 +54,13 @@ struct ServerFiles: Sendable, Equatable {
     }
 
     /// The copy inside the data directory from which a replica gets its configuration (CFG-257).
-    func backup(of file: String) -> String { "\(data)/\(Self.lastComponent(file)).backup" }
+    func backup(of file: String) -> String { "\(data)/\(DurableFile.name(of: file)).backup" }
 
     /// Where the data directory may have a file that belongs elsewhere: the agent's copy, or the one that initdb wrote.
     func sources(of file: String) -> [String] {
-        let own = file == configuration ? [Self.lastComponent(file), "postgresql.conf"] : [Self.lastComponent(file)]
+        let own =
+            file == configuration ? [DurableFile.name(of: file), "postgresql.conf"] : [DurableFile.name(of: file)]
         return ([backup(of: file)] + own.map { "\(data)/\($0)" }).filter { $0 != file }
     }
 
-    static func lastComponent(_ path: String) -> String {
-        path.split(separator: "/").last.map { String($0) } ?? path
-    }
 }

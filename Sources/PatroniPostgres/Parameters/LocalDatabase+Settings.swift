@@ -68,7 +68,7 @@ extension LocalDatabase {
         Task {
             await time.sleep(until: time.now + .seconds(1))
             let deadline = time.now + .seconds(10)
-            let values = ConfiguredValues(server.files, programs)
+            let values = ConfiguredValues(files: server.files, programs: programs)
             do throws(SQLError) {
                 let found = try await RunningSettings.pendingRestart(
                     values, try await workConnection(by: deadline), by: deadline)
@@ -76,7 +76,8 @@ extension LocalDatabase {
                 guard number == reloads, self.postmaster?.pid == postmaster.pid, found != pendingRestart else { return }
                 let others = found.changes.keys.filter { pendingRestart[$0] == nil }.sorted()
                 if !others.isEmpty {
-                    log.info("changed by somebody else, and waiting for a restart: \(others.joined(separator: ", "))")
+                    log.info(
+                        "changed outside of this agent, and waiting for a restart: \(others.joined(separator: ", "))")
                 }
                 pendingRestart = found
                 news.yield()

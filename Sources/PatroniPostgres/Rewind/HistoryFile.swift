@@ -6,7 +6,7 @@ import PatroniPlatform
 enum HistoryFile {
     /// Where one timeline's file lies.
     static func path(of timeline: Timeline, in wal: String) -> String {
-        wal + "/" + UInt64(timeline.rawValue).inFileName + ".history"
+        wal + "/" + timeline.rawValue.inFileName + ".history"
     }
 
     /// The timelines before this one, and the path of the file that says so; nil when there is no file. Blocking.
@@ -32,11 +32,11 @@ enum HistoryFile {
     }
 
     /// Removes the histories and the WAL of all timelines after this one. Returns how many files that were. Blocking.
-    static func removeLog(after timeline: Timeline, in wal: String) throws(FileError) -> Int {
+    static func removeWAL(after timeline: Timeline, in wal: String) throws(FileError) -> Int {
         var count = 0
         for name in try FileReading.names(in: wal) {
-            let isLog = name.utf8.count >= 24 && name.prefix(24).allSatisfy { $0.isHexDigit }
-            guard isLog || name.hasSuffix(".history"), let number = UInt32(name.prefix(8), radix: 16),
+            let isWAL = name.utf8.count >= 24 && name.prefix(24).allSatisfy { $0.isHexDigit }
+            guard isWAL || name.hasSuffix(".history"), let number = UInt32(name.prefix(8), radix: 16),
                 Timeline(number) > timeline
             else { continue }
             try DurableFile.remove(wal + "/" + name)
@@ -46,10 +46,7 @@ enum HistoryFile {
     }
 }
 
-extension UInt64 {
+extension BinaryInteger {
     /// A number as it stands in the names of WAL files: `0000000A`.
-    var inFileName: String {
-        let digits = String(self, radix: 16, uppercase: true)
-        return String(repeating: "0", count: Swift.max(0, 8 - digits.count)) + digits
-    }
+    var inFileName: String { padded(8, radix: 16, uppercase: true) }
 }

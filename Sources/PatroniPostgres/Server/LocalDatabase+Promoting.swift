@@ -30,7 +30,7 @@ extension LocalDatabase {
             if let parameters { await returnToArchive(parameters) }
             return
         }
-        if hasEndedInPromotion { throw JobFailure("PostgreSQL ended during the promotion; its own log tells why") }
+        if hasEndedInPromotion { throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why") }
         // The agent is ending in maintenance mode: the server finishes its promotion by itself.
         if Permission.current.isCalledOff { throw JobFailure("called off during the promotion") }
         // The promotion might still succeed, when another member may lead.
@@ -80,10 +80,8 @@ extension LocalDatabase {
 
     package func checkpoint(by deadline: Moment) async throws(JobFailure) {
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(
-                reaching.localConnection(.patroni, statementTimeout: false), by: deadline, time: time)
-            _ = try await connection.query("CHECKPOINT", by: deadline)
-            await connection.close()
+            let local = reaching.localConnection(.patroni, statementTimeout: false)
+            try await SQLConnection.ask(local, "CHECKPOINT", by: deadline, time: time)
         } catch { throw JobFailure(error.description) }
     }
 

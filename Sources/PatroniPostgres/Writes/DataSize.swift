@@ -7,9 +7,9 @@ import PatroniPlatform
 /// PostgreSQL looks at each file of each database for that, so it is asked seldom.
 actor DataSize {
     private static let lifetime: Duration = .seconds(600)
-    /// Those who ask wait this long for an answer that no earlier question has brought.
+    /// Clients wait this long for an answer that no earlier question has brought.
     private static let patience: Duration = .milliseconds(500)
-    /// A server with millions of files needs longer than anybody waits; its answer is for the next question.
+    /// A server with millions of files needs longer than a client waits; its answer is for the next question.
     private static let limit: Duration = .seconds(60)
 
     private let time: any TimeSource
@@ -33,10 +33,9 @@ actor DataSize {
     private func measure(_ settings: PostgresSettings, within limit: Duration) async -> Bool {
         let deadline = time.now + limit
         do throws(SQLError) {
-            let connection = try await SQLConnection.open(settings.localConnection(.restAPI), by: deadline, time: time)
-            let row = try await connection.query(Self.question, by: deadline).first
-            await connection.close()
-            size = row?["size"].flatMap { Int64($0) }.map(ByteCount.init(_:)) ?? size
+            let local = settings.localConnection(.restAPI)
+            let row = try await SQLConnection.ask(local, Self.question, by: deadline, time: time).first
+            size = row?.int("size").map(ByteCount.init(_:)) ?? size
             return true
         } catch { return false }
     }

@@ -5,21 +5,21 @@ import PatroniCore
 import PatroniPlatform
 
 /// A few bytes of WAL within one segment.
-struct LogPiece: Sendable, Hashable {
+struct WALPiece: Sendable, Hashable {
     var start: LSN
     var count: Int
 
     /// What is worth looking at between two positions: the first record, and the last page before the end.
-    static func pieces(from begin: LSN, to end: LSN, segment: UInt64) -> [LogPiece] {
+    static func pieces(from begin: LSN, to end: LSN, segment: UInt64) -> [WALPiece] {
         guard begin < end, segment > 0 else { return [] }
-        var pieces: [LogPiece] = []
+        var pieces: [WALPiece] = []
         if begin > .zero {
             let reach = min(begin.rawValue + 1024, end.rawValue, (begin.rawValue / segment + 1) * segment)
-            pieces.append(LogPiece(start: begin, count: Int(reach - begin.rawValue)))
+            pieces.append(WALPiece(start: begin, count: Int(reach - begin.rawValue)))
         }
         let last = (end.rawValue - 1) / segment * segment
         let start = max(begin.rawValue, last, end.rawValue > 8192 ? end.rawValue - 8192 : 0)
-        pieces.append(LogPiece(start: LSN(start), count: Int(end.rawValue - start)))
+        pieces.append(WALPiece(start: LSN(start), count: Int(end.rawValue - start)))
         return pieces
     }
 
@@ -27,14 +27,14 @@ struct LogPiece: Sendable, Hashable {
     func file(_ timeline: Timeline, segment: UInt64) -> String {
         let number = start.rawValue / segment
         let perName = 0x1_0000_0000 / segment
-        return UInt64(timeline.rawValue).inFileName + (number / perName).inFileName + (number % perName).inFileName
+        return timeline.rawValue.inFileName + (number / perName).inFileName + (number % perName).inFileName
     }
 
     func offset(segment: UInt64) -> Int { Int(start.rawValue % segment) }
 }
 
 /// Compares through a connection to the leader, whose user may read files as pg_rewind does.
-struct LogBytes {
+struct WALBytes {
     let wal: String
     let leader: SQLConnection
 
@@ -54,12 +54,12 @@ struct LogBytes {
                 return .unknown("the leader does not tell the size of its WAL files")
             }
             var answer = LogComparison.unknown("the WAL of timeline \(part.timeline) is gone")
-            for piece in LogPiece.pieces(from: part.begin, to: part.end, segment: UInt64(size)) {
+            for piece in WALPiece.pieces(from: part.begin, to: part.end, segment: UInt64(size)) {
                 guard let own = await own(piece, [part.timeline] + ours, UInt64(size), by: deadline),
                     own.contains(where: { $0 != 0 }),
                     let other = try await other(piece, [part.timeline] + theirs, UInt64(size), by: deadline)
                 else { continue }
-                if Self.hex(own) != other { return .different(at: piece.start) }
+                if own != other { return .different(at: piece.start) }
                 answer = .equal
             }
             return answer
@@ -67,7 +67,7 @@ struct LogBytes {
     }
 
     private func own(
-        _ piece: LogPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
+        _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async -> [UInt8]? {
         for timeline in timelines {
             let path = wal + "/" + piece.file(timeline, segment: segment)
@@ -79,10 +79,10 @@ struct LogBytes {
         return nil
     }
 
-    /// The leader's bytes as hexadecimal digits; nil when no file has all of them.
+    /// The leader's bytes; nil when no file has all of them.
     private func other(
-        _ piece: LogPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
-    ) async throws(SQLError) -> String? {
+        _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
+    ) async throws(SQLError) -> [UInt8]? {
         for timeline in timelines {
             let rows = try await leader.query(
                 Self.bytes,
@@ -90,16 +90,9 @@ struct LogBytes {
                     "pg_wal/" + piece.file(timeline, segment: segment), "\(piece.offset(segment: segment))",
                     "\(piece.count)",
                 ], by: deadline)
-            if let found = rows.first?["bytes"], found.utf8.count == 2 * piece.count { return found }
+            if let found = rows.first?.bytes("bytes"), found.count == piece.count { return found }
         }
         return nil
     }
 
-    private static func hex(_ bytes: [UInt8]) -> String {
-        let digits = Array("0123456789abcdef".utf8)
-        var text: [UInt8] = []
-        text.reserveCapacity(2 * bytes.count)
-        for byte in bytes { text += [digits[Int(byte >> 4)], digits[Int(byte & 15)]] }
-        return String(decoding: text, as: UTF8.self)
-    }
 }
