@@ -5,14 +5,15 @@
 SWIFT ?= swift
 # The index is for editors, which make their own. The flag has to be the same everywhere: another one compiles all anew.
 BUILD = $(SWIFT) build --disable-index-store
-TEST = $(SWIFT) test --skip-build --disable-xctest
+# Beside Tests/XCTMain.swift SwiftPM runs Swift Testing only when it is told to; otherwise it runs nothing, and succeeds.
+TEST = $(SWIFT) test --skip-build --disable-xctest --enable-swift-testing
 SOURCES = Package.swift Sources Tests
 # Whole clusters in two rows that take about as long.
 ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|ChangingOver|InKubernetes|InThePod|WhenTheAPIServerFails)
 CLUSTERS = '--filter $(ROW)' '--filter IntegrationTests --skip $(ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package test-package test unit integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release package test-package test unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list these verbs
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -87,6 +88,9 @@ model: ## check the models of the failover, and that each deliberate mistake is 
 
 unit: build-tests ## the tests that need no server: core, configuration, house rules
 	$(TEST) --filter 'TidyTests|PatroniCoreTests|PatroniConfigurationTests'
+
+only: build-tests ## the tests whose names match TESTS
+	$(TEST) --filter '$(or $(TESTS),$(error name them: make only TESTS=LifeOfACluster))'
 
 integration: install-dependencies build-tests ## the tests with whole clusters only
 	scripts/side-by-side $(CLUSTERS)

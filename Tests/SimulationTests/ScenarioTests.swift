@@ -1,6 +1,6 @@
 // The stories that operators ask about. A change of a rule shows here as a difference to be read.
 //
-// `UPDATE_SCENARIOS=1 swift test --filter ScenarioTests` writes the answers anew.
+// `UPDATE_SCENARIOS=1 make only TESTS=ScenarioTests` writes the answers anew.
 
 import Glibc
 import PatroniPlatform
