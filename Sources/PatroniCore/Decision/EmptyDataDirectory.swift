@@ -14,7 +14,7 @@ enum EmptyDataDirectory {
                 let mode: Demotion = now.holdsLeaderKey ? .immediate : .immediateWithoutKey
                 return .act(.begin(.demote(mode)), because: .directoryVanished)
             },
-            Rule("leader-without-data", "A leader without data must let somebody with data lead (HA-028).") { now in
+            Rule("leader-without-data", "A leader without data must let a member with data lead (HA-028).") { now in
                 guard now.holdsLeaderKey, !now.did(.releaseLeaderKey) else { return nil }
                 return .act(.releaseLeaderKey, because: .releasedWithoutData(now.observation.directory))
             },
@@ -28,7 +28,7 @@ enum EmptyDataDirectory {
             },
             Rule(
                 "unreadable",
-                "Files are there, so somebody's data may be: only the operator may throw them away (HA-029)."
+                "Files are there, and may be data: only the operator may throw them away (HA-029)."
             ) { now in
                 guard case .unreadable(let why) = now.observation.directory else { return nil }
                 return .settled(.directoryUnreadable(why))
@@ -54,7 +54,7 @@ enum EmptyDataDirectory {
                 else { return nil }
                 return .settled(.withoutWatchdog(why), again: .seconds(1))
             },
-            Rule("create-the-cluster", "Nobody has ever created this cluster: race for it (HA-045).") { now in
+            Rule("create-the-cluster", "No member has ever created this cluster: race for it (HA-045).") { now in
                 guard now.isUnlocked, now.cluster?.initialize == .absent, now.mayLead, now.observation.mayBootstrap
                 else { return nil }
                 return .act(.claimInitialize, because: .bootstrapping)
@@ -72,7 +72,7 @@ enum EmptyDataDirectory {
                     now.memory.cloneFailure == nil ? cloneSource(now, leader: leader.name) : .leader(leader.name)
                 return .act(.begin(.clone(from: source)), because: .cloning(source))
             },
-            Rule("clone-without-leader", "A backup will do, unless somebody is creating the cluster (HA-065).") { now in
+            Rule("clone-without-leader", "A backup will do, unless a member is creating the cluster (HA-065).") { now in
                 guard now.observation.mayCloneWithoutLeader, now.cluster?.initialize != .inProgress else { return nil }
                 return .act(.begin(.clone(from: .noLeader)), because: .cloning(.noLeader))
             },

@@ -2,7 +2,7 @@
 
 /// Why this can't make two primaries (HA-212 to HA-220, HA-382, HA-408):
 ///
-/// 1. A lease is a moment until which nobody else can have become leader. At first it is the store's: ttl from before
+/// 1. A lease is a moment until which no other member can have become leader. At first it is the store's: ttl from before
 ///    the last renewal was sent.
 /// 2. While it is valid, the primary asks all members that the store may list in `failsafe` ("the circle"). A member that
 ///    agrees promises not to take the leader key for a ttl *from when the question came in*, which is after it was sent. If
@@ -36,7 +36,7 @@ enum Failsafe {
             },
             Rule(
                 "not-yet",
-                "Somebody has not agreed (HA-408); the lease is still good, so look at the store and ask again."
+                "A member has not agreed (HA-408); the lease is still good, so look at the store and ask again."
             ) { now in
                 guard let answers = now.facts.failsafe, now.leaseLeft > now.safetyMargin else { return nil }
                 return .settled(

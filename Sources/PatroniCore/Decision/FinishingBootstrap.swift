@@ -5,7 +5,7 @@ enum FinishingBootstrap {
         "finishing-bootstrap", "Our own attempt to create the cluster has ended.",
         when: { $0.memory.bootstrap != .notOurs && $0.job == nil },
         [
-            Rule("failed", "Others may try; this member stops so that somebody looks at it (HA-055).") { now in
+            Rule("failed", "Others may try; this member stops so that an operator looks at it (HA-055).") { now in
                 guard case .failed(let why) = now.memory.bootstrap else { return nil }
                 let isOurs = now.cluster?.initialize == .inProgress
                 if isOurs, !now.did(.cancelInitialize) {
@@ -15,13 +15,14 @@ enum FinishingBootstrap {
             },
             Rule(
                 "another-cluster",
-                "Somebody else's data has become the cluster while we created ours: theirs counts (HA-030)."
+                "Another member's data has become the cluster while we created ours: theirs counts (HA-030)."
             ) { now in
                 guard let own = now.systemIdentifier, let cluster = now.cluster?.initialize.identifier, own != cluster
                 else { return nil }
                 return .halt(.foreignSystemIdentifier(own: own, cluster: cluster))
             },
-            Rule("identify", "The cluster's identity comes first: from now on nobody else initialises it (HA-054).") {
+            Rule("identify", "The cluster's identity comes first: from now on no other member initialises it (HA-054).")
+            {
                 now in
                 guard now.memory.bootstrap == .finished, let own = now.systemIdentifier,
                     now.cluster?.initialize.identifier != own, !now.did(.writeInitialize(own))
@@ -46,7 +47,8 @@ enum FinishingBootstrap {
                 }
                 return .settled(.raceUndecided(failure), again: .milliseconds(200))
             },
-            Rule("lost", "Somebody else leads the cluster: our database must not accept writes beside theirs.") { now in
+            Rule("lost", "Another member leads the cluster: our database must not accept writes beside theirs.") {
+                now in
                 guard now.memory.bootstrap == .finished, case .lostTo? = now.facts.acquisition else { return nil }
                 return .act(.begin(.demote(.immediateWithoutKey)), because: .demotedByLosingRace)
             },

@@ -36,7 +36,7 @@ enum Following {
         ] + ComparingFirst.rules + [
             Rule(
                 "change-upstream",
-                "Streaming goes on from somebody else; in maintenance mode nothing is restarted for it (HA-136, HA-256)."
+                "Streaming goes on from another upstream; in maintenance mode nothing is restarted for it (HA-136, HA-256)."
             ) { now in
                 guard let state = now.facts.upstream, state != .asWanted, !wasJustTold(now),
                     !ComparingFirst.holdsBack(now)
@@ -84,7 +84,7 @@ enum Following {
                 let source = EmptyDataDirectory.cloneSource(now, leader: leader)
                 return .act(.begin(.reinitialize(from: source)), because: .reinitializingWithoutLog(why))
             },
-            Rule("not-streaming", "Upstream sends nothing: nobody but us tells the operator why.") { now in
+            Rule("not-streaming", "Upstream sends nothing: only this agent can tell the operator why.") { now in
                 guard let obstacle = now.observation.streamObstacle, let leader = now.leader, !isFedByArchive(now)
                 else { return nil }
                 return .settled(.notStreaming(leader: leader, obstacle))

@@ -7,7 +7,7 @@ enum HoldingTheLock {
         [
             Rule(
                 "primary-without-watchdog",
-                "A watchdog is required and could not be activated: somebody else shall lead (HA-127)."
+                "A watchdog is required and could not be activated: another member shall lead (HA-127)."
             ) { now in
                 guard now.isPrimary, let why = now.watchdogProblem else { return nil }
                 return .act(.begin(.demote(.immediate)), because: .demotedWithoutWatchdog(why))
@@ -43,7 +43,7 @@ enum HoldingTheLock {
                     ? .settled(.releasedWithoutWatchdog(why), again: .seconds(1))
                     : .act(.releaseLeaderKey, because: .releasedWithoutWatchdog(why))
             },
-            Rule("backing-off", "Our promotion was just called off: somebody else shall try (HA-128).") { now in
+            Rule("backing-off", "Our promotion was just called off: another member shall try (HA-128).") { now in
                 guard let until = now.memory.noRaceUntil, now.observation.now < until else { return nil }
                 return now.did(.releaseLeaderKey)
                     ? .settled(.backingOff) : .act(.releaseLeaderKey, because: .backingOff)
@@ -56,7 +56,9 @@ enum HoldingTheLock {
                 }
                 return .settled(.promisedToWait(promised), again: min(.seconds(1), until - now.observation.now))
             },
-            Rule("older-timeline", "Somebody led a newer timeline: promoting this one would fork history (HA-097).") {
+            Rule(
+                "older-timeline", "Another member led a newer timeline: promoting this one would fork history (HA-097)."
+            ) {
                 now in
                 guard now.request?.candidate != now.me, let (own, recorded) = LeaderRace.older(now), own != nil else {
                     return nil

@@ -5,7 +5,7 @@ enum JobInProgress {
         "job-in-progress", "A long task is under way, or was called off this turn.",
         when: { $0.job != nil || $0.did(.cancelJob) },
         [
-            Rule("start-called-off", "The start took too long: stop what there is of it and let somebody else lead.") {
+            Rule("start-called-off", "The start took too long: stop what there is of it and let another member lead.") {
                 now in
                 guard now.job == nil, now.facts.renewal == .held else { return nil }
                 return .act(.begin(.demote(.immediate)), because: .stoppedStartTimeout)
@@ -15,7 +15,7 @@ enum JobInProgress {
             },
             Rule(
                 "primary-start-timeout",
-                "A primary that takes too long to start gives way, if somebody can take over (HA-150, HA-151)."
+                "A primary that takes too long to start gives way, if a standby can take over (HA-150, HA-151)."
             ) { now in
                 guard now.holdsLeaderKey, !now.isPaused, let limit = startLimit(now), startingFor(now) > limit else {
                     return nil
@@ -24,14 +24,15 @@ enum JobInProgress {
             },
             Rule(
                 "promotion-stands-still",
-                "A promotion first replays all that was received, however long that takes. One that gets no further gives way, if somebody can take over."
+                "A promotion first replays all that was received, however long that takes. One that gets no further gives way, if a standby can take over."
             ) { now in
                 guard now.job == .promote, now.observation.job?.isPastReturn == true, now.holdsLeaderKey, !now.isPaused,
                     let since = now.memory.replay?.since, now.observation.now - since >= replayPatience
                 else { return nil }
                 return now.whenFailoverIsPossible(.act(.cancelJob, because: .promotionStandsStill))
             },
-            Rule("lost-the-key", "Somebody else leads, or may, while this one writes or is about to (HA-162).") { now in
+            Rule("lost-the-key", "Another member leads, or may, while this one writes or is about to (HA-162).") {
+                now in
                 guard let job = now.job, !job.isDemotion, now.memory.bootstrap == .notOurs, hasLostTheKey(now) else {
                     return nil
                 }

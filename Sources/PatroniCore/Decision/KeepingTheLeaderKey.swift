@@ -17,7 +17,9 @@ enum KeepingTheLeaderKey {
             Rule("renew", "Whatever else happens this turn, it happens under a fresh lease.") { now in
                 now.facts.renewal == nil ? .act(.renewLeaderKey, because: .leading) : nil
             },
-            Rule("silent-but-valid", "A lost answer is not a lost key; until the lease ends nobody else can have it.") {
+            Rule(
+                "silent-but-valid", "A lost answer is not a lost key; until the lease ends no other member can have it."
+            ) {
                 now in
                 guard case .unknown(let failure)? = now.facts.renewal, now.leaseLeft > now.safetyMargin else {
                     return nil
@@ -48,12 +50,12 @@ enum KeepingTheLeaderKey {
             },
             Rule(
                 "gone",
-                "Nobody holds it: whether it may be ours again is for the race to say, which looks who has led since."
+                "No member holds it: whether it may be ours again is for the race to say, which looks whether another member has led since."
             ) { now in
                 guard case .lostTo(nil)? = now.facts.renewal, now.job == nil, now.isPrimary else { return nil }
                 return .settled(.leaderKeyGone, again: .milliseconds(50))
             },
-            Rule("demote", "Somebody else leads, or may from now on: two primaries are worse than none (HA-044).") {
+            Rule("demote", "Another member leads, or may from now on: two primaries are worse than none (HA-044).") {
                 now in
                 guard lost(now), now.job == nil, now.mayBeWritable else { return nil }
                 return .act(.begin(.demote(demotion(now))), because: .demotedByFailedUpdate)

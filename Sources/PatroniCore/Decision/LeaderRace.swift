@@ -2,7 +2,7 @@
 
 enum LeaderRace {
     static let table = RuleTable(
-        "leader-race", "Nobody holds the leader key, and PostgreSQL answers.",
+        "leader-race", "No member holds the leader key, and PostgreSQL answers.",
         when: { $0.isUnlocked && $0.running != nil },
         outcome + eligibility + RaceUnderFailsafe.rules + RaceOnRequest.rules + RaceComparison.rules)
 
@@ -35,7 +35,7 @@ enum LeaderRace {
         },
         Rule(
             "undecided-primary",
-            "The answer was lost, and no lease protects us any more: somebody else may have won (HA-041)."
+            "The answer was lost, and no lease protects us any more: another member may have won (HA-041)."
         ) { now in
             guard case .unknown? = now.facts.acquisition, now.isPrimary, !now.isPaused, now.leaseLeft == .zero else {
                 return nil
@@ -46,11 +46,11 @@ enum LeaderRace {
             guard case .unknown(let failure)? = now.facts.acquisition else { return nil }
             return .settled(.raceUndecided(failure), again: .milliseconds(200))
         },
-        Rule("lost-as-primary", "Somebody else leads now (HA-104).") { now in
+        Rule("lost-as-primary", "Another member leads now (HA-104).") { now in
             guard case .lostTo? = now.facts.acquisition, now.isPrimary, !now.isPaused else { return nil }
             return .act(.begin(.demote(.immediateWithoutKey)), because: .demotedByLosingRace)
         },
-        Rule("lost", "Somebody else leads now; the next turn follows (HA-104).") { now in
+        Rule("lost", "Another member leads now; the next turn follows (HA-104).") { now in
             if case .lostTo? = now.facts.acquisition { .settled(.lostRace, again: .milliseconds(100)) } else { nil }
         },
     ]
@@ -60,7 +60,7 @@ enum LeaderRace {
         // This rule comes first: a member that may not lead, or not yet, still has a vote.
         Rule(
             "leave-the-former-leader",
-            "Its machine may have slept, and wake up for a moment: what we confirmed then, nobody would have counted (HA-102)."
+            "Its machine may have slept, and wake up for a moment: what this standby confirmed then would be in no vote (HA-102)."
         ) { now in
             guard FinalVotes.isToLeave(now) else { return nil }
             // The next look shows the final WAL position.
@@ -71,7 +71,7 @@ enum LeaderRace {
             guard let until = now.memory.noRaceUntil, now.observation.now < until, !now.isPrimary else { return nil }
             return .settled(.backingOff, again: until - now.observation.now)
         },
-        Rule("paused-standby", "In maintenance mode nobody is promoted on its own (HA-088).") { now in
+        Rule("paused-standby", "In maintenance mode no standby is promoted on its own (HA-088).") { now in
             guard now.isPaused, !now.isPrimary, now.request?.candidate != now.me || now.request?.scheduledAt != nil
             else { return nil }
             return .settled(.notHealthiestWhilePaused)
@@ -97,14 +97,14 @@ enum LeaderRace {
             now.isPaused && now.isPrimary && now.observation.sealing.isReplaced
                 ? .settled(.leadingWithoutKeyWhilePaused) : nil
         },
-        Rule("older-primary", "Somebody led a newer timeline: this primary is the past (HA-087).") { now in
+        Rule("older-primary", "Another member led a newer timeline: this primary is the past (HA-087).") { now in
             guard now.isPrimary, !now.isPaused, let (own, _) = older(now), own != nil else { return nil }
             let reason: Reason = now.mayLead ? .demotedNotHealthiest : .demotedNotAllowed
             return .act(.begin(.demote(.immediateWithoutKey)), because: reason)
         },
         Rule(
             "not-synchronous-primary",
-            "Whoever is to be a primary puts itself into /sync first: somebody else has been one since (HA-093)."
+            "A member that is to be a primary puts itself into /sync first: another member has been one since (HA-093)."
         ) { now in
             guard now.isPrimary, !now.isPaused, now.isOutsideSync else { return nil }
             return .act(.begin(.demote(.immediateWithoutKey)), because: .demotedNotHealthiest)

@@ -7,14 +7,14 @@ enum NotAnswering {
         [
             Rule(
                 "give-way",
-                "A primary that hasn't answered for half a ttl, or for 5 s where standbys can take over at once, serves nobody: kill it, so that it can't thaw beside the next one."
+                "A primary that hasn't answered for half a ttl, or for 5 s where standbys can take over at once, serves no client: kill it, so that it can't thaw beside the next one."
             ) { now in
                 guard now.holdsLeaderKey, !now.isPaused, now.memory.role == .primary,
                     let since = now.memory.unresponsiveSince, now.observation.now - since >= patience(now)
                 else { return nil }
                 return now.whenFailoverIsPossible(.act(.begin(.demote(.immediate)), because: .stoppedUnresponsive))
             },
-            Rule("primary-without-key", "Somebody else leads or may, and this one may still accept writes (HA-133).") {
+            Rule("primary-without-key", "Another member leads or may, and this one may still accept writes (HA-133).") {
                 now in
                 guard !now.holdsLeaderKey, now.leader != nil || now.leaseLeft == .zero, now.memory.role == .primary,
                     !now.isPaused

@@ -6,7 +6,7 @@ enum RaceComparison {
     private static let withStore: [Rule] = [
         Rule(
             "older-timeline",
-            "The recorded timeline was led by somebody; a second one of its number could never be told from it (HA-097)."
+            "The recorded timeline has had a leader; a second one of its number could never be told from it (HA-097)."
         ) { now in
             guard let (own, recorded) = LeaderRace.older(now), own != nil || now.settings.checkTimeline else {
                 return nil
@@ -68,7 +68,7 @@ enum RaceComparison {
         ) { now in
             tooFewVotes(now)
         },
-        Rule("healthiest", "Nobody we can reach is ahead of us (HA-103).") { _ in
+        Rule("healthiest", "No member that answers is ahead of this one (HA-103).") { _ in
             .act(.acquireLeaderKey, because: .healthiest)
         },
     ]

@@ -37,7 +37,10 @@ enum RaceOnRequest {
             else { return nil }
             return .settled(.yieldingTo(candidate), again: .milliseconds(500))
         },
-        Rule("former-leader-waits", "Who was told to let go takes the key back only if nobody else can (HA-118).") {
+        Rule(
+            "former-leader-waits",
+            "A leader that was told to let go takes the key back only if no other member can (HA-118)."
+        ) {
             now in
             guard isDue(now), now.request?.leader == now.me, isPatient(now) else { return nil }
             guard let peers = now.facts.peers else { return now.others.isEmpty ? nil : .ask(.statusOfPeers) }

@@ -4,14 +4,14 @@ enum RaceUnderFailsafe {
     static let rules: [Rule] = [
         Rule(
             "not-in-failsafe-map",
-            "Nobody asks us before going on without the store, so we must not take over (HA-092); an operator may insist."
+            "A primary without the store would not ask this member, so it must not take over (HA-092); an operator may insist."
         ) { now in
             isLeftOut(now.me, now) && !LeaderRace.isManualFailoverToUs(now)
                 ? .settled(.notInFailsafeMap, again: .seconds(1)) : nil
         },
         Rule(
             "may-have-promised",
-            "An agent that has just started may have let somebody go on whom it can't see now; that ends within a ttl."
+            "An agent that has just started may have given a promise to a primary that it can't see now; that ends within a ttl."
         ) { now in
             guard now.settings.isFailsafeModeEnabled, let started = now.observation.failsafe.startedAt,
                 now.isWithin(now.settings.ttl, of: started), let map = now.cluster?.failsafe

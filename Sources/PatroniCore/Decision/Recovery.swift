@@ -22,7 +22,7 @@ enum Recovery {
             },
             Rule(
                 "leader-failed-to-start",
-                "The start failed, also that of a restart; somebody else shall lead (HA-027, HA-156)."
+                "The start failed, also that of a restart; another member shall lead (HA-027, HA-156)."
             ) { now in
                 guard now.holdsLeaderKey, now.memory.startFailure != nil else { return nil }
                 if now.memory.role != .demoted { return .act(.announce(.demoted), because: .releasedAfterFailedStart) }
@@ -40,7 +40,7 @@ enum Recovery {
             },
             Rule(
                 "behind-history",
-                "Somebody led a newer timeline than ours: the key is not for this member, however it came by it (HA-087)."
+                "Another member led a newer timeline than ours: the key is not for this member, however it came by it (HA-087)."
             ) { now in
                 guard now.holdsLeaderKey, !now.isPaused, !now.did(.releaseLeaderKey), now.isBehindHistory,
                     let recorded = now.cluster?.timeline
@@ -79,7 +79,7 @@ enum Recovery {
             },
             Rule(
                 "follow-the-remote",
-                "Nobody leads the standby cluster: what comes from the remote is right (HA-080, HA-351)."
+                "No member leads the standby cluster: what comes from the remote is right (HA-080, HA-351)."
             ) {
                 now in
                 guard now.isStandbyCluster else { return nil }
@@ -87,7 +87,7 @@ enum Recovery {
             },
             Rule(
                 "start-as-secondary",
-                "Nobody leads: come up readable, with what the last leader can still send; the race follows (HA-081)."
+                "No member leads: come up readable, with what the last leader can still send; the race follows (HA-081)."
             ) { now in
                 let target = ComparingFirst.firstTarget(Following.lastTarget(now), now)
                 return .act(.begin(.start(.standby(target))), because: .startingAsSecondary)

@@ -26,7 +26,7 @@ enum Rejoining {
     }
 
     private static let compare = Rule(
-        "compare", "Before following anybody, know whether we hold more than the leader (HA-234)."
+        "compare", "Before following a leader, know whether we hold more than the leader (HA-234)."
     ) { now in
         guard let leader = leaderToCompare(now), isReady(now), needsComparison(now) else { return nil }
         return .act(.begin(.checkDivergence(from: leader)), because: .comparing(with: leader))

@@ -63,7 +63,7 @@ enum SealedFailover {
     private static let sealing: [Rule] = [
         Rule(
             "replaced-by-another",
-            "This store changes the leader key after /sync. Who asked the old leader meanwhile would wait for a dead machine, and"
+            "This store changes the leader key after /sync. A standby that asked the old leader meanwhile would wait for a dead machine, and"
                 + " the new one's commits with it."
         ) { now in
             successor(now).map { .settled(.leavesTakeover(to: $0), again: .milliseconds(100)) }
@@ -83,7 +83,7 @@ enum SealedFailover {
             else { return nil }
             return .settled(.leaderMissed(leader), again: .milliseconds(100))
         },
-        Rule("ask-who-hears-it", "Sealing a leader that anybody reaches would be the outage.") { now in
+        Rule("ask-who-hears-it", "Sealing a leader that any member reaches would be the outage.") { now in
             let doubtful = membersThatMayHear(now)
             guard !now.isSealed, !doubtful.isEmpty, now.facts.hearing == nil, let leader = now.leader else {
                 return nil
@@ -94,7 +94,7 @@ enum SealedFailover {
             guard !now.isSealed, let leader = now.leader, let other = now.facts.hearing?.first else { return nil }
             return .settled(.leaderHeard(leader, by: other), again: .milliseconds(500))
         },
-        Rule("not-synchronous", "Only those whom commits wait for know what was acknowledged.") { now in
+        Rule("not-synchronous", "Only the standbys that commits wait for know what was acknowledged.") { now in
             guard let leader = now.leader, now.takeoverList?.hasStandby(now.me) == false else { return nil }
             return .settled(.leaderMissed(leader), again: .milliseconds(500))
         },
@@ -109,7 +109,7 @@ enum SealedFailover {
     ]
 
     private static let mayLead: [Rule] = [
-        Rule("maintenance", "It has begun since we sealed: from now on nobody takes over by itself.") { now in
+        Rule("maintenance", "It has begun since we sealed: from now on no standby takes over by itself.") { now in
             guard now.isPaused, let leader = now.leader else { return nil }
             return .settled(.leaderMissed(leader), again: .seconds(1))
         },
@@ -128,7 +128,7 @@ enum SealedFailover {
             guard let until = now.memory.noRaceUntil, now.observation.now < until else { return nil }
             return .settled(.backingOff, again: min(.seconds(1), until - now.observation.now))
         },
-        Rule("older-timeline", "Somebody led a newer timeline: this WAL is the past (HA-097).") { now in
+        Rule("older-timeline", "Another member led a newer timeline: this WAL is the past (HA-097).") { now in
             guard let (own, recorded) = LeaderRace.older(now) else { return nil }
             return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
         },
@@ -155,7 +155,9 @@ enum SealedFailover {
     ]
 
     private static let withSync: [Rule] = [
-        Rule("another-is-ahead", "Of those who have sealed the most advanced one takes over, and of equals one.") {
+        Rule(
+            "another-is-ahead", "Of the standbys that have sealed the most advanced one takes over, and of equals one."
+        ) {
             now in
             sealed(now).first { isBefore($0, now) }
                 .map { .settled(.leavesTakeover(to: $0.name), again: .milliseconds(200)) }

@@ -37,7 +37,7 @@ enum StandbyLeader {
             },
         ]
             + Rejoining.whileLeadingStandbys + [
-                Rule("not-streaming", "The remote sends nothing: nobody but us tells the operator why.") { now in
+                Rule("not-streaming", "The remote sends nothing: only this agent can tell the operator why.") { now in
                     guard let obstacle = now.observation.streamObstacle, !Following.isFedByArchive(now),
                         reason(now) == .standbyLeading
                     else { return nil }

@@ -20,7 +20,7 @@ enum StartingUp {
             Rule("follower", "A standby may take its time; crash recovery of a large one is slow (HA-152).") { now in
                 now.holdsLeaderKey ? nil : now.memory.role == .primary ? nil : .settled(.starting, again: .seconds(1))
             },
-            Rule("primary-without-key", "Somebody else leads: this one must not come up as a primary (HA-149).") {
+            Rule("primary-without-key", "Another member leads: this one must not come up as a primary (HA-149).") {
                 now in
                 guard !now.holdsLeaderKey, now.leader != nil else { return nil }
                 return .act(.begin(.demote(.immediateWithoutKey)), because: .stoppedStartLostKey)
@@ -29,7 +29,7 @@ enum StartingUp {
                 let left = timeLeft(now)
                 return left > .zero ? .settled(.stillStarting(left: left), again: min(left, .seconds(1))) : nil
             },
-            Rule("give-way", "Too slow, and somebody can take over (HA-150).") { now in
+            Rule("give-way", "Too slow, and a standby can take over (HA-150).") { now in
                 guard now.holdsLeaderKey else { return .settled(.starting, again: .seconds(1)) }
                 return now.whenFailoverIsPossible(.act(.begin(.demote(.immediate)), because: .stoppedStartTimeout))
             },

@@ -12,7 +12,7 @@ enum StoreSilent {
                 guard case .demote = now.job, let job = now.job else { return nil }
                 return .settled(.jobInProgress(job))
             },
-            Rule("lease-valid", "Nobody else can have become leader yet: keep the writes running and try again.") {
+            Rule("lease-valid", "No other member can have become leader yet: keep the writes running and try again.") {
                 now in
                 guard isDangerous(now), now.leaseLeft > now.safetyMargin,
                     case .silent(let failure) = now.observation.store
@@ -30,7 +30,7 @@ enum StoreSilent {
             },
             Rule(
                 "demoted",
-                "A demoted primary still serves readers while everybody waits for the store (HA-140), and so does a server that an agent finds stopped when it begins."
+                "A demoted primary still serves readers while the members wait for the store (HA-140), and so does a server that an agent finds stopped when it begins."
             ) { now in
                 guard now.server == .stopped, now.memory.role == .demoted || isFoundStopped(now), now.job == nil,
                     now.memory.startFailure.flatMap(now.backoff) == nil, now.control != nil

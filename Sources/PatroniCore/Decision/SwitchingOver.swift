@@ -18,7 +18,7 @@ enum SwitchingOver {
             },
             Rule(
                 "stale",
-                "Its time passed while nobody could act; moving the leader now would surprise everybody (HA-107)."
+                "Its time passed while no leader could act; moving the leader now would surprise the operator (HA-107)."
             ) { now in
                 guard let request = now.request, let time = request.scheduledAt?.time, !now.isPaused,
                     now.observation.wallTime - time > now.settings.loopWait * 3 / 2
@@ -33,7 +33,10 @@ enum SwitchingOver {
                 guard let request = due(now), request.candidate == now.me else { return nil }
                 return .act(.clearFailoverRequest, because: .requestToOurselves(request))
             },
-            Rule("paused-without-candidate", "In maintenance mode nobody races, so somebody must be named (HA-110).") {
+            Rule(
+                "paused-without-candidate",
+                "In maintenance mode there is no election, so a candidate must be named (HA-110)."
+            ) {
                 now in
                 guard let request = due(now), now.isPaused, request.candidate == nil else { return nil }
                 return .act(.clearFailoverRequest, because: .requestNeedsCandidate(request))
@@ -41,7 +44,7 @@ enum SwitchingOver {
             Rule("ask-the-others", "Who is able to take over (HA-111)?") { now in
                 due(now) != nil && now.facts.peers == nil && !candidates(now).isEmpty ? .ask(.statusOfPeers) : nil
             },
-            Rule("hand-over", "Somebody can take over: stop, and let the key go once it has everything (HA-113).") {
+            Rule("hand-over", "A standby can take over: stop, and let the key go once it has everything (HA-113).") {
                 now in
                 guard let request = due(now), obstacles(now).contains(where: { $0.value == nil }) else { return nil }
                 return .act(.begin(.demote(.graceful(request))), because: .demotingOnRequest(request))

@@ -14,7 +14,8 @@ extension FlightEntry {
         case .letGo(let record): return record.lines
         case .promotion(let record): return record.lines
         case .fenced(let processes, ago: let ago):
-            let text = "the fencer ended PostgreSQL (\(processes) processes): the lease was over, the agent stood still"
+            let text =
+                "the fencer ended PostgreSQL (\(processes) processes): another member could lead, the agent stood still"
             return [Story.Line(at: at - ago, text: text)]
         case .held: return line("PostgreSQL was made to stand still: neither enough standbys nor the store answered")
         case .released(after: let span): return line("PostgreSQL goes on: they answer again", took: span)
@@ -234,7 +235,7 @@ extension Action {
         case .resumeReplay: "looked whether PostgreSQL waits for higher settings before it goes on replaying"
         case .leaveUpstream: "ended the WAL receiver"
         case .seal(let seal): "sealed against \(seal.leader): nothing more is received from it"
-        case .takeOver: "took over in /sync"
+        case .takeOver: "asked for the key of the silent leader"
         }
     }
 }

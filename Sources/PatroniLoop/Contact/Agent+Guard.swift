@@ -51,7 +51,7 @@ extension Agent {
         guard let strike = parts.leaseGuard.newStrike() else { return }
         let ago = now - strike.at
         log.error(
-            "the fencer ended PostgreSQL \(ago.words) ago (\(strike.processes) processes): the lease was over and this agent had not stopped it"
+            "the fencer ended PostgreSQL \(ago.words) ago (\(strike.processes) processes): another member could lead and this agent had not stopped it"
         )
         record(.fenced(processes: strike.processes, ago: ago))
     }

@@ -9,12 +9,12 @@ extension Agent {
     func demote(_ demotion: Demotion) async throws(JobFailure) {
         switch demotion {
         case .graceful: try await handOver()
-        case .offline: try await stopForGood(.fast)
+        case .offline: try await stopForGood(demotion.stopMode)
         case .immediate: try await endAndLetGo()
         case .toStandbyCluster: try await demoteToStandbyCluster()
         case .immediateWithoutKey:
             giveLeaseUp()
-            try await stopForGood(.immediate)
+            try await stopForGood(demotion.stopMode)
         }
         lease.hasStoppedWriting()
         await parts.callbacks.stopped(as: memory.role)

@@ -5,7 +5,7 @@ import PatroniPlatform
 import PatroniPorts
 
 extension Agent {
-    /// What an earlier agent has found is no news, and is told to whoever asks.
+    /// A loss that an earlier agent has found causes no notification; the REST API still tells it.
     func recallLoss() {
         Task {
             let found = await parts.server.losses(by: now + .seconds(10)).first

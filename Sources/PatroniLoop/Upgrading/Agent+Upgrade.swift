@@ -64,7 +64,7 @@ extension Agent {
         }
     }
 
-    /// Writes the next step. Returns when the store has it for certain; throws when somebody else has changed the plan, or when
+    /// Writes the next step. Returns when the store has it for certain; throws when another member or the operator has changed the plan, or when
     /// this member may not lead any more.
     private func advance(_ last: MajorUpgrade, to next: MajorUpgrade) async throws(JobFailure) -> MajorUpgrade {
         while true {
@@ -73,7 +73,9 @@ extension Agent {
             // An answer may have been lost, and the step be written all the same.
             if let read = try? await parts.store.readNewest(by: storeDeadline()) {
                 if read.upgrade == next { break }
-                if read.upgrade != last { throw JobFailure("somebody else has changed the plan of the upgrade") }
+                if read.upgrade != last {
+                    throw JobFailure("another member or the operator has changed the plan of the upgrade")
+                }
             }
             await parts.time.sleep(until: now + .milliseconds(200))
         }

@@ -124,20 +124,20 @@ extension Mutation {
 
     private static let race: [Mutation] = [
         Mutation(
-            "race-without-positions", "Nobody compares how far the others are.", .quorum, [.noLostCommits],
+            "race-without-positions", "An election doesn't compare positions.", .quorum, [.noLostCommits],
             within: 2000,
             .withoutRules(["leader-race/peer-is-ahead", "leader-race/too-few-votes"])),
         Mutation(
             "race-without-quorum", "Fewer voters than needed are enough.", .quorum, [.noLostCommits], within: 2000,
             .withoutRules(["leader-race/too-few-votes", "leader-race/candidate-needs-votes"])),
         Mutation(
-            "race-without-sync-key", "Anybody may lead, synchronous or not.", .synchronous, [.noLostCommits],
+            "race-without-sync-key", "Any member may lead, synchronous or not.", .synchronous, [.noLostCommits],
             within: 500, .withoutRules(["leader-race/not-synchronous"])),
         Mutation(
             "race-without-timelines", "An older timeline than the recorded one will do.", .asynchronous, [.noForks],
             within: 2000, .withoutRules(["leader-race/older-timeline", "leader-race/older-primary"])),
         Mutation(
-            "creates-anyway", "Who lost the race to create the cluster creates it all the same.", .asynchronous,
+            "creates-anyway", "The loser of the race to create the cluster creates it all the same.", .asynchronous,
             [.keys, .healing], within: 500, .spoil(.createsAnyway)),
     ]
 
@@ -157,13 +157,13 @@ extension Mutation {
             "key-before-stop", "The key is released before PostgreSQL has stopped.", .asynchronous, [.oneWriter],
             within: 500, .spoil(.keyBeforeStop)),
         Mutation(
-            "silence-is-consent", "In failsafe mode who doesn't answer agrees.", .failsafe, [.oneWriter], within: 500,
+            "silence-is-consent", "In failsafe mode silence counts as consent.", .failsafe, [.oneWriter], within: 500,
             .spoil(.silenceIsConsent)),
         Mutation(
             "forgets-its-promise", "In failsafe mode a member agrees, and races all the same.", .failsafe, [.oneWriter],
             within: 500, .spoil(.forgetsItsPromise)),
         Mutation(
-            "stray-release", "A release that nobody waits for any more frees a key that was won since.",
+            "stray-release", "An abandoned release frees a key that was won since.",
             .asynchronous, [.oneWriter], within: 2000, .spoil(.strayRelease)),
         Mutation(
             "promotes-late", "The promotion happens long after the key was checked.", .asynchronous,
@@ -186,7 +186,8 @@ extension Mutation {
 
     private static let synchronous: [Mutation] = [
         Mutation(
-            "forgets-to-shrink", "Who is no longer waited for stays in /sync.", .synchronous, [.noLostCommits],
+            "forgets-to-shrink", "A standby that commits no longer wait for stays in /sync.", .synchronous,
+            [.noLostCommits],
             within: 500, .spoil(.forgetsToShrink)),
         Mutation(
             "names-before-key", "PostgreSQL stops waiting for a standby before /sync says so.", .synchronous,
@@ -198,10 +199,10 @@ extension Mutation {
             "keeps-old-sync-key", "The new primary leaves /sync as its predecessor wrote it.", .synchronous,
             [.noLostCommits, .keys], within: 2000, .spoil(.keepsOldSyncKey)),
         Mutation(
-            "restarts-without-names", "A primary that comes back waits for nobody.", .synchronous, [.noLostCommits],
+            "restarts-without-names", "A primary that comes back waits for no standby.", .synchronous, [.noLostCommits],
             within: 2000, .spoil(.restartsWithoutNames)),
         Mutation(
-            "believes-names", "Commits are believed to wait as soon as PostgreSQL shows whom for.", .synchronous,
+            "believes-names", "Commits are believed to wait as soon as PostgreSQL shows the names.", .synchronous,
             [.noLostCommits], within: 2000, .spoil(.believesNames)),
         Mutation(
             "silence-is-refusal", "A write of /sync without an answer counts as refused.", .synchronous,
