@@ -169,7 +169,9 @@ struct Rehearsal {
             players[index].silence.learn(isServerAlive: false, at: now)
         }
         let missed = players[index].silence.missed(at: now)
-        if missed != players[index].missed { players[index].nextTurn = now }
+        // Of equal successors the quickest one wins; with `/sync` the rules choose.
+        let isSlower = list.key == .successors && players[index].name != first
+        if missed != players[index].missed { players[index].nextTurn = now + (isSlower ? .seconds(1) : .zero) }
         players[index].missed = missed
     }
 

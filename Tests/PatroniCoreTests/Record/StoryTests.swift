@@ -48,7 +48,7 @@ import Testing
                   12:00:08.000  no member holds the leader key (it was alpha's, last seen 3.00 s ago, ttl 30 s)
                   12:00:08.000  asked alpha: no answer; gamma: 0/5A on timeline 1, not ahead (2.0 ms)
                   12:00:08.002  the leader key: it is ours (2.0 ms)
-                                rule leader-race/healthiest: Nobody we can reach is ahead of us.
+                                rule leader-race/healthiest: No member that answers is ahead of this one.
                   12:00:08.004  began: promote (promoted self to leader by acquiring session lock)
                                 rule leader-race/won: The key is ours: become what it says.
                   12:00:08.006  promote in progress

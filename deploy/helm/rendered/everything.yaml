@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 1f31106a021566a1
+# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

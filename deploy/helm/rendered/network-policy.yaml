@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart 1f31106a021566a1
+# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
