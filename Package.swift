@@ -55,7 +55,7 @@ let package = Package(
         .package(url: "https://github.com/swiftlang/swift-subprocess", exact: "1.0.2", traits: []),
     ],
     targets: [
-        executable("patroni", "PatroniAgent", "PatroniControl", "PatroniHelpers"),
+        executable("patroni", "PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniMachines"),
         executable("patronictl", "PatroniControl"),
         executable("patroni_simulator", "PatroniSimulation"),
 
@@ -63,6 +63,7 @@ let package = Package(
             "PatroniControl",
             ["PatroniMembers", "PatroniDCS", "PatroniPorts", "PatroniConfiguration", argumentParser, logging]),
         module("PatroniHelpers", ["PatroniHTTP", "PatroniPostgres", "PatroniConfiguration", argumentParser, logging]),
+        module("PatroniMachines", ["PatroniMembers", "PatroniDCS", "PatroniPostgres", argumentParser, logging]),
         module(
             "PatroniAgent",
             [

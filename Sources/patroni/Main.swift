@@ -3,12 +3,14 @@
 import PatroniAgent
 import PatroniControl
 import PatroniHelpers
+import PatroniMachines
 
 @main
 enum Main {
     static func main() {
         if ControlProgram.isMeant(by: CommandLine.arguments.first) { ControlProgram.start() }
         HelperProgram(startedAs: CommandLine.arguments.first)?.start()
+        MachineProgram(Array(CommandLine.arguments.dropFirst()))?.start()
         PatroniCommand.start()
     }
 }

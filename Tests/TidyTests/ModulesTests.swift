@@ -14,7 +14,7 @@ import Testing
         ["PatroniLoop", "PatroniKeys", "PatroniPostgres"],
         ["PatroniHTTP", "PatroniSimulation"],
         ["PatroniDCS", "PatroniAPI", "PatroniMembers"],
-        ["PatroniAgent", "PatroniControl", "PatroniHelpers"],
+        ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniMachines"],
         ["patroni", "patronictl", "patroni_simulator"],
     ]
 
@@ -30,7 +30,7 @@ import Testing
         "CSQLite": ["PatroniDCS"],
         "Subprocess": ["PatroniPostgres", "PatroniAgent", "PatroniControl"],
         "SystemPackage": ["PatroniPostgres", "PatroniAgent", "PatroniControl"],
-        "ArgumentParser": ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniSimulation"],
+        "ArgumentParser": ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniMachines", "PatroniSimulation"],
         "Dispatch": ["PatroniPlatform"],
         "NIOCore": ["PatroniHTTP"], "NIOPosix": ["PatroniHTTP"], "NIOHTTP1": ["PatroniHTTP"],
         "NIOSSL": ["PatroniHTTP"], "NIOTLS": ["PatroniHTTP"], "NIOFoundationEssentialsCompat": ["PatroniHTTP"],

@@ -224,6 +224,8 @@ actor EtcdGateway: EtcdClient {
     func follow(_ new: Etcd3Settings, by deadline: Moment) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
+        // A reload often follows a change of etcd's members, so the next call asks for them.
+        hosts.reconsider()
         guard new.credentials != settings.credentials else { return nil }
         formerCredentials = formerCredentials ?? settings.credentials
         settings.credentials = new.credentials

@@ -92,9 +92,10 @@ struct EtcdHosts: Sendable {
         announcedAt = nil
     }
 
-    /// The addresses for clients in a list of etcd's members.
+    /// The addresses for clients in a list of etcd's members. A learner serves none.
     static func clientAddresses(_ members: JSON?) -> [String] {
-        (members?.array ?? []).flatMap { $0["clientURLs"]?.array ?? [] }.compactMap(\.string)
+        (members?.array ?? []).filter { $0["isLearner"] != true }.flatMap { $0["clientURLs"]?.array ?? [] }
+            .compactMap(\.string)
     }
 }
 

@@ -1,0 +1,67 @@
+// The options that `init` and `join` share.
+
+import ArgumentParser
+import PatroniHTTP
+import PatroniPlatform
+
+struct MachineOptions: ParsableArguments {
+    @Option(help: "This member's name. (default: the host name, up to its first dot)")
+    var name: String?
+
+    @Option(help: "The IP address at which the other machines reach this one; needed when that is not clear.")
+    var address: String?
+
+    @Option(help: "PostgreSQL's port. (default: 5432, or the cluster's)")
+    var port: Int?
+
+    @Option(help: "PostgreSQL's data directory. (default: /var/lib/postgresql/CLUSTER)", completion: .directory)
+    var dataDir: String?
+
+    @Option(help: "The folder of PostgreSQL's programs. (default: the newest, or the cluster's version)")
+    var binDir: String?
+
+    func validate() throws {
+        let ours = Layout.Ports()
+        if let port, !(1024...65535).contains(port) { throw ValidationError("--port is from 1024 to 65535") }
+        if let port, [ours.restAPI, ours.door, ours.etcdClients, ours.etcdPeers].contains(port) {
+            throw ValidationError("--port \(port) is taken by another service of the cluster")
+        }
+        for (option, path) in [("--data-dir", dataDir), ("--bin-dir", binDir)] {
+            guard let path else { continue }
+            let parts = path.split(separator: "/")
+            if !path.hasPrefix("/") || parts.isEmpty || parts.contains("..") || parts.contains(".")
+                || path.contains(where: \.isNewline)
+            {
+                throw ValidationError("\(option) wants a plain absolute path, such as /srv/postgresql/shop")
+            }
+        }
+    }
+
+    func memberName() throws(MachineFailure) -> String {
+        let name = name ?? String(Machine.hostName.prefix { $0 != "." })
+        try MachineRecord.check(name, as: self.name == nil ? "without --name the host name" : "the name")
+        return name
+    }
+
+    func dataDirectory(scope: String) -> String {
+        dataDir.map { "/" + $0.split(separator: "/").joined(separator: "/") } ?? "/var/lib/postgresql/\(scope)"
+    }
+
+    /// A repeated command goes on with the first one's plan, so it must not ask for something else.
+    func check(against machine: MachineRecord, isSameCommand: Bool) throws(MachineFailure) {
+        if machine.stage == .leaving {
+            throw MachineFailure("this machine is leaving \(machine.scope): finish that with patroni leave")
+        }
+        var isSame = isSameCommand && name ?? machine.name == machine.name
+        isSame = isSame && IPAddress(address ?? machine.address) == IPAddress(machine.address)
+        if let plan = machine.plan, machine.role != .witness {
+            isSame = isSame && port ?? plan.port == plan.port && binDir ?? plan.postgres("bin_dir") == plan.postgres("bin_dir")
+            isSame = isSame && (dataDir == nil || dataDirectory(scope: machine.scope) == plan.postgres("data_dir"))
+        }
+        if isSame { return }
+        let command = machine.role == .founder ? "init" : machine.role == .witness ? "join --witness" : "join"
+        throw MachineFailure(
+            "patroni \(command) has \(machine.plan == nil ? "made" : "begun to make") this machine \(machine.name) at "
+                + "\(machine.address) in \(machine.scope). Repeat that command as it was, or run patroni leave first")
+    }
+}

@@ -1,0 +1,110 @@
+// etcd's members and how each of them is, at one moment; and what that allows.
+
+import PatroniCore
+
+struct EtcdSurvey: Sendable, Equatable {
+    struct Member: Sendable, Equatable {
+        /// In decimal digits, as the JSON gateway has it.
+        var id: String
+        /// Empty until the member has started once.
+        var name: String
+        var peerURL: String
+        var clientURL: String?
+        var isLearner: Bool
+        /// Nil: it does not answer.
+        var status: Status?
+
+        /// From a row of `cluster/member/list`.
+        init(_ row: JSON) {
+            id = row["ID"]?.string ?? ""
+            name = row["name"]?.string ?? ""
+            peerURL = row["peerURLs"].words.first ?? ""
+            clientURL = row["clientURLs"].words.first
+            isLearner = row["isLearner"]?.bool ?? false
+            status = row["status"]?.object.map { Status(.object($0)) }
+        }
+
+        var json: JSON {
+            [
+                "ID": .string(id), "name": .string(name), "peerURLs": [.string(peerURL)],
+                "clientURLs": JSON(words: clientURL.map { [$0] } ?? []), "isLearner": .bool(isLearner),
+                "status": status?.json ?? .null,
+            ]
+        }
+
+        var address: String { Endpoint.split(String(peerURL.trimmingPrefix("https://")), defaultPort: 0)?.host ?? "" }
+        /// What the operator calls it.
+        var label: String { name.isEmpty ? address : name }
+        /// It answers and knows a leader, so it counts towards a majority.
+        var isWell: Bool { status?.leader != nil }
+        var leads: Bool { status?.leader == id }
+    }
+
+    /// The answer to `maintenance/status`, in which numbers are texts and zeros are missing.
+    struct Status: Sendable, Equatable {
+        let json: JSON
+
+        init(_ json: JSON) { self.json = json }
+
+        var version: String { json["version"]?.string ?? "" }
+        var leader: String? { json["leader"]?.string.flatMap { $0 == "0" ? nil : $0 } }
+        var size: Int64 { Int64(json["dbSize"]?.string ?? "") ?? 0 }
+        var sizeInUse: Int64 { Int64(json["dbSizeInUse"]?.string ?? "") ?? size }
+        var revision: String { json["header"]?["revision"]?.string ?? "0" }
+        func hasAlarm(_ name: String) -> Bool { json["errors"].words.contains { $0.contains("alarm:\(name)") } }
+    }
+
+    var members: [Member]
+
+    var voters: [Member] { members.filter { !$0.isLearner } }
+    var hasMajority: Bool { voters.count(where: \.isWell) > voters.count / 2 }
+    var isWhole: Bool { members.allSatisfy { $0.isWell && !$0.isLearner } }
+    var clientURLs: [String] { voters.compactMap(\.clientURL) }
+    func hasAlarm(_ name: String) -> Bool { members.contains { $0.status?.hasAlarm(name) == true } }
+
+    func member(at address: String) -> Member? { members.first { $0.address == address } }
+
+    /// Why a machine of this name and address can't be added. `hasData`: it has been this member before.
+    func obstacle(toAdding name: String, at address: String, hasData: Bool) -> String? {
+        if let twin = members.first(where: { $0.name == name && $0.address != address }) {
+            return "etcd has a member \(name) at \(twin.address). Choose another --name; if that machine is gone for "
+                + "good, run patroni remove \(name) on another one first"
+        }
+        if let known = member(at: address) {
+            if known.name.isEmpty || hasData { return nil }
+            return "etcd has a member \(known.name) at \(address), whose data are not on this machine. If this one "
+                + "replaces it, run patroni remove \(known.name) on another one first"
+        }
+        let silent = voters.filter { !$0.isWell }.map(\.label)
+        if silent.isEmpty { return nil }
+        return "etcd takes no new member while it misses \(silent.listed("and")). Bring that machine back; if it is "
+            + "gone for good, run patroni remove \(silent.joined(separator: " ")) on another one first"
+    }
+
+    /// Why the rest could not go on without this member.
+    func obstacle(toRemoving member: Member) -> String? {
+        let rest = voters.filter { $0.id != member.id }
+        if rest.isEmpty {
+            return "\(member.label) is the cluster's only machine. Let another one join first; patroni leave --force "
+                + "ends the cluster, and keeps PostgreSQL's data"
+        }
+        let silent = voters.filter { !$0.isWell }.map(\.label)
+        guard hasMajority else {
+            return "etcd has no majority, so its members can't change: it misses \(silent.listed("and")). Bring them "
+                + "back; if they are gone for good, patroni remove --force with their names, on the machine that "
+                + "remains, goes on with that one alone"
+        }
+        let well = rest.count(where: \.isWell)
+        if well > rest.count / 2 { return nil }
+        return "without \(member.label) only \(well) of etcd's \(rest.count) voters would answer, which is no majority. "
+            + "Bring \(silent.listed("and")) back first, or run patroni remove \(silent.joined(separator: " ")) if "
+            + "that machine is gone for good"
+    }
+
+    /// For a number of voters that outlives no loss.
+    static func advice(voters: Int) -> String? {
+        voters == 2
+            ? "etcd has 2 voters and needs both: no failover is possible until a third machine has joined. "
+                + "One with --witness will do." : nil
+    }
+}

@@ -1,0 +1,52 @@
+// Carries out the chores of this machine's member of etcd.
+
+import PatroniCore
+
+struct EtcdUpkeep: Sendable {
+    let admin: EtcdAdmin
+    let host: Host
+
+    /// Returns what was done; nil when it is another machine's turn, or the cluster is no longer whole.
+    func carryOut(_ chore: EtcdChore, _ condition: EtcdCondition) async throws(MachineFailure) -> String? {
+        guard let own = condition.own, let url = own.clientURL else { return nil }
+        // A full etcd grants no lease, so there are no turns; it takes no writes that could be disturbed, either.
+        if chore == .freeSpace { return try await freeSpace(own, url, quota: condition.quota) }
+        var done: String?
+        _ = try await admin.inTurn(own.name, url) { () throws(MachineFailure) in
+            let now = try await admin.survey()
+            guard now.isWhole, let own = now.member(at: condition.address) else { return }
+            try await admin.handOver(from: own, in: now)
+            if chore == .restart {
+                try await EtcdSnapshots(host: host).take(from: url, before: "upgrade")
+                try await host.services.restart(Services.etcd)
+                done = "restarted etcd, whose program was replaced: \(condition.installed ?? "") runs"
+            } else {
+                try await admin.call(url, "maintenance/defragment", within: .seconds(120))
+                done = "defragmented etcd"
+            }
+            try await eventually(within: .seconds(60)) { () throws(MachineFailure) in
+                guard try await admin.survey().isWhole else { throw MachineFailure("etcd has not become whole again") }
+            }
+        }
+        return done
+    }
+
+    private func freeSpace(_ own: EtcdSurvey.Member, _ url: String, quota: Int64) async throws(MachineFailure) -> String
+    {
+        // This fails when another machine has compacted up to the same revision.
+        let revision = JSON(own.status?.revision)
+        _ = try? await admin.call(url, "kv/compaction", ["revision": revision, "physical": true], within: .seconds(120))
+        try await admin.call(url, "maintenance/defragment", within: .seconds(120))
+        let size = EtcdSurvey.Status(try await admin.call(url, "maintenance/status")).size
+        guard size < quota / 10 * 9 else {
+            throw MachineFailure("etcd's keys alone take \(ByteCount(size).short), so it stays full")
+        }
+        // An alarm names the member that took the refused write. Each member that is still full raises one anew.
+        for alarm in try await admin.call(url, "maintenance/alarm", ["action": "GET"])["alarms"]?.array ?? []
+        where alarm["alarm"] == "NOSPACE" {
+            let end: JSONObject = ["action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0"]
+            try await admin.call(url, "maintenance/alarm", end)
+        }
+        return "compacted and defragmented etcd, which was full, and ended its alarm"
+    }
+}

@@ -1,0 +1,68 @@
+// `init --adopt`: the configuration for a server that runs already, from what that server says.
+
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+
+struct Adoption: Sendable {
+    /// Roles of the agent's own, so that no password which is in use changes.
+    static let superuser = "patroni"
+    static let replicator = "patroni_replicator"
+
+    /// As `patroni --generate-config` writes it.
+    let draft: JSON
+
+    init(draft: JSON) { self.draft = draft }
+
+    init(_ sql: LocalSQL) async throws(MachineFailure) {
+        let roles = "'\(Self.superuser)', '\(Self.replicator)'"
+        let facts: String
+        do throws(MachineFailure) {
+            facts = try await sql.run(
+                "SELECT pg_catalog.pg_is_in_recovery(), count(*) FROM pg_catalog.pg_roles WHERE rolname IN (\(roles));")
+        } catch {
+            throw MachineFailure(
+                "--adopt needs a running server that lets the user postgres in through its socket (--port says which "
+                    + "one): \(error)")
+        }
+        if facts.hasPrefix("t") { throw MachineFailure("this server is a standby: adopt its primary") }
+        guard facts == "f|0" else {
+            throw MachineFailure("the agent needs the role names \(roles), and this server uses one: rename or drop it")
+        }
+        let program = FileReading.link("/proc/self/exe") ?? "patroni"
+        let text = try await sql.host.asPostgres.run([program, "--generate-config", "--dsn", sql.login()])
+        draft = try MachineFailure.catching { try YAML.parse(text) }
+    }
+
+    var dataDirectory: String { draft["postgresql"]?["data_dir"]?.string ?? "" }
+    var programs: String { draft["postgresql"]?["bin_dir"]?.string ?? "" }
+
+    /// Puts the server's parameters and rules in the place of a new cluster's.
+    func apply(to tree: inout JSONObject) {
+        var shared = draft["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?.object ?? [:]
+        var local = draft["postgresql"]?["parameters"]?.object ?? [:]
+        // A server that encrypts keeps the certificate that its clients know.
+        let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
+        if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
+        for (name, value) in shared.pairs where MemberSettings.isOfOneMachine(name) {
+            shared[name] = .none
+            if name != "external_pid_file", keepsCertificate || !name.hasPrefix("ssl") { local[name] = value }
+        }
+        // Without it pg_rewind can't bring a former primary back.
+        shared["wal_log_hints"] = "on"
+        let rules = [
+            "host all \(Self.superuser) all scram-sha-256", "hostssl replication \(Self.replicator) all scram-sha-256",
+        ]
+        tree.apply(patch: [
+            "bootstrap": ["initdb": .null, "dcs": ["postgresql": ["parameters": .object(shared)]]],
+            "postgresql": [
+                "authentication": [
+                    "superuser": ["username": .string(Self.superuser)],
+                    "replication": ["username": .string(Self.replicator)],
+                ],
+                "pg_hba": JSON(words: rules + (draft["postgresql"]?["pg_hba"]).words),
+                "pg_ident": draft["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
+            ],
+        ])
+    }
+}
