@@ -13,7 +13,7 @@ ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|ChangingOver|InKub
 CLUSTERS = '--filter $(ROW)' '--filter IntegrationTests --skip $(ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package test-package test unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release package test-package test-machines test unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list these verbs
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -42,6 +42,9 @@ package: release ## the Debian package, from dist/
 
 test-package: release ## installs it in a clean Debian 12 and upgrades over a running cluster (needs root)
 	scripts/test-package
+
+test-machines: release ## init, join and leave on clean Debian 12 machines that die and are replaced (needs root)
+	scripts/test-machines
 
 build-tests: ## debug build of everything
 	$(BUILD) --build-tests

@@ -27,11 +27,11 @@ import Testing
             to: "<!-- end of rules -->", with: Self.rules)
     }
 
-    @Test func `the example that the README shows is a valid configuration`() throws {
-        let readme = try #require(SourceTree.file("README.md")).text
-        let begin = try #require(readme.firstRange(of: "```yaml\n")).upperBound
-        let end = try #require(readme[begin...].firstRange(of: "```")).lowerBound
-        let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": String(readme[begin..<end])])
+    @Test func `the example for setting up by hand is a valid configuration`() throws {
+        let page = try #require(SourceTree.file("docs/install.md")).text
+        let begin = try #require(page.firstRange(of: "```yaml\n")).upperBound
+        let end = try #require(page[begin...].firstRange(of: "```")).lowerBound
+        let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": String(page[begin..<end])])
         let loaded = try loader.load()
         let configuration = try AgentConfiguration(local: loaded.values)
         #expect(configuration.scope == "batman")

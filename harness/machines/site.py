@@ -3,6 +3,7 @@
 They are joined by a bridge in a further network namespace, so nothing touches this computer's network, and none of them
 reaches beyond the bridge. A machine dies by SIGKILL to its process 1; what it had written but not flushed survives.
 """
+import contextlib
 import os
 import re
 import shutil
@@ -139,6 +140,13 @@ class Machine:
             say(re.sub(r'K1\S+', 'K1…', f'{self.name}$ {command}\n' + ''.join(f'    {line}\n' for line in output.splitlines())))
         return output
 
+    def kill(self, process):
+        """The command that `start` has begun, and none of the programs that it has started."""
+        for child in Path(f'/proc/{process.pid}/task/{process.pid}/children').read_text().split():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(int(child), signal.SIGKILL)
+        process.communicate()
+
     def interrupt(self, command, seconds, whole):
         """Kills the command, or the whole machine, which boots again. False: the command had ended before."""
         process = self.start(f'exec {command}')
@@ -147,12 +155,10 @@ class Machine:
         except subprocess.TimeoutExpired:
             if whole:
                 self.die()
-            else:
-                for child in Path(f'/proc/{process.pid}/task/{process.pid}/children').read_text().split():
-                    os.kill(int(child), signal.SIGKILL)
-            process.communicate()
-            if whole:
+                process.communicate()
                 self.boot()
+            else:
+                self.kill(process)
             return process.returncode != 0
         if process.returncode:
             raise Failure(f'{command} on {self.name}: {output}')
@@ -228,7 +234,7 @@ class Site:
         first = self.machine('debian', 250)
         began = time.monotonic()
         if kept.exists():
-            first.run('dpkg -i /mnt/patroni-swift.deb')
+            first.run('apt-get install -y --reinstall --allow-downgrades /mnt/patroni-swift.deb')
         else:
             first.run('apt-get install -y -o APT::Keep-Downloaded-Packages=true /mnt/patroni-swift.deb postgresql')
             say(f'measured: apt install ./patroni-swift.deb postgresql {time.monotonic() - began:.0f} s, without the download')

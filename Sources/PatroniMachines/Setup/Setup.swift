@@ -105,15 +105,24 @@ struct Setup {
         try await Authority(host: host).issue(for: machine)
     }
 
+    /// From an earlier attempt at this step. No agent has written to a founder's etcd yet, and a first start that was cut short
+    /// may never elect a leader. A member that was removed meanwhile can't start under its old identity.
+    private func hasUselessEtcdData(_ admin: EtcdAdmin) async -> Bool {
+        if OwnedFile.isEmpty(layout.etcdData) { return false }
+        if machine.role == .founder { return true }
+        guard let survey = try? await admin.survey() else { return false }
+        return survey.hasMajority && survey.member(at: machine.address) == nil
+    }
+
     private func startEtcd(_ plan: SetupPlan) async throws(MachineFailure) {
         if plan.endsIdleEtcd { try await host.services.switchOff("etcd.service") }
         let admin = try EtcdAdmin(host, machine)
         var others: [EtcdSurvey.Member] = []
-        if machine.role == .founder {
-            // No agent has written to it yet, and a first start that was cut short may never elect a leader.
+        if await hasUselessEtcdData(admin) {
             try await host.services.stop(Services.etcd)
             try OwnedFile.remove(layout.etcdData)
-        } else {
+        }
+        if machine.role != .founder {
             let survey = try await admin.addLearner(
                 machine.name, at: machine.address, hasData: !OwnedFile.isEmpty(layout.etcdData))
             others = survey.members.filter { $0.address != machine.address }
@@ -126,6 +135,6 @@ struct Setup {
             try await admin.note(machine.name, hasDeparted: false, try admin.voter(in: survey))
         }
         try StoreFile(layout: layout).follow(survey)
-        host.say("etcd runs, with \(survey.voters.map(\.label).listed("and")) as its voters")
+        host.say("etcd runs on \(survey.voters.map(\.label).listed("and"))")
     }
 }
