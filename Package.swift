@@ -116,6 +116,7 @@ let package = Package(
         tests("PatroniAgentTests", ["PatroniAgent", "PatroniSimulation", logging]),
         tests("PatroniControlTests", ["PatroniControl"]),
         tests("PatroniHelpersTests", ["PatroniHelpers"]),
+        tests("PatroniMachinesTests", ["PatroniMachines"]),
         tests(
             "IntegrationTests",
             [

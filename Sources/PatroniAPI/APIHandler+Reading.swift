@@ -43,7 +43,8 @@ extension APIHandler {
     }
 
     func why(_ request: ServerRequest) async -> ServerResponse {
-        let page = WhyPage(snapshot: status.current, log: await backend.flightLog(), now: time.wallTime)
+        let etcd = await EtcdReport.read(scope: status.current.scope, by: status.current.name, time: time)
+        let page = WhyPage(snapshot: status.current, log: await backend.flightLog(), now: time.wallTime, etcd: etcd)
         guard request.wantsText else { return .json(200, .object(page.json)) }
         return ServerResponse(
             status: 200, contentType: "text/plain; charset=utf-8",

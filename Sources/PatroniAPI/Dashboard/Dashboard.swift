@@ -115,6 +115,7 @@ actor Dashboard {
     private func look() async -> JSONObject {
         let picture = await fresh.picture(since: time.now - .seconds(1), patience: .milliseconds(500)).snapshot
         let log = await backend.flightLog()
+        let etcd = await EtcdReport.read(scope: picture.scope, by: picture.name, time: time)
         // What the dashboard itself has read may be from its last viewers' time.
         if let cluster = picture.cluster ?? (lastCluster == nil ? picture.lastCluster : nil) {
             lastCluster = cluster
@@ -123,7 +124,7 @@ actor Dashboard {
         askOthers(picture)
         return DashboardView(
             snapshot: picture, cluster: lastCluster, log: log, peers: peers, writes: ownWrites, gone: missed.gone,
-            now: time.now, wallTime: time.wallTime
+            now: time.now, wallTime: time.wallTime, etcd: etcd
         ).fields
     }
 

@@ -14,9 +14,10 @@ struct DashboardView {
     let gone: [MemberName: WallTime]
     let now: Moment
     let wallTime: WallTime
+    var etcd: EtcdReport?
 
     var fields: JSONObject {
-        var why = WhyPage(snapshot: snapshot, log: log, now: wallTime).json
+        var why = WhyPage(snapshot: snapshot, log: log, now: wallTime, etcd: etcd).json
         var answers = peers.answers
         answers[snapshot.name] = MemberAnswer(
             status: .page(.object(StatusPage.json(snapshot, now: now))), why: .object(why), writes: writes)
@@ -25,6 +26,7 @@ struct DashboardView {
         // The time of the answer would make each event differ.
         why["at"] = nil
         why["remembered"] = nil
+        why["etcd"] = nil
         var out: JSONObject = [
             "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(changes), "lease": lease,
             "patroni": .object(StatusPage.json(snapshot, now: now)), "settings": .array(settings),

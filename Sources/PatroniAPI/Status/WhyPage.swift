@@ -8,6 +8,7 @@ struct WhyPage: Sendable {
     var snapshot: StatusSnapshot
     var log: FlightLog
     var now: WallTime
+    var etcd: EtcdReport?
 
     /// How many single changes are listed beside the stories.
     static let recent = 20
@@ -36,6 +37,7 @@ struct WhyPage: Sendable {
             ]
         }
         out["recent"] = .array(recentLines.map { .object($0.json) })
+        if let etcd { out["etcd"] = etcd.json }
         if let remembered { out["remembered"] = .object(remembered) }
         return out
     }

@@ -1,6 +1,7 @@
 // Runs all checks. One that fails does not keep the others from running.
 
 import Logging
+import PatroniAPI
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
@@ -41,7 +42,14 @@ struct Preflight: Sendable {
         findings += await offPool { certificateFindings }
         findings.append(await offPool { guardFinding(search) })
         let (ofStore, manifest) = await store
-        return PreflightReport(findings + ofStore, manifest: manifest)
+        return PreflightReport(findings + ofStore + (await etcdFindings()), manifest: manifest)
+    }
+
+    /// Of the etcd that `patroni init` has set up. Whether the member can start is decided by the store's own findings.
+    private func etcdFindings() async -> [Finding] {
+        guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
+        return (report.summary.isEmpty ? [] : [.good("etcd", report.summary)])
+            + report.troubles.map { Finding("etcd", .doubtful, $0) }
     }
 
     private var configurationFinding: Finding {

@@ -53,6 +53,8 @@ package struct Assessment: Sendable {
             members.append(facts.answers[name]?.page == nil ? gone(name, since) : unlisted(name))
         }
         for name in missing { members.append(gone(name, nil)) }
+        let departed = Set((etcdReports.first?.departed ?? []).map { MemberName($0).slotName })
+        members.removeAll { $0.row == nil && $0.isSilent && departed.contains($0.name.slotName) }
         members.sort { $0.leads != $1.leads ? $0.leads : $0.name < $1.name }
     }
 

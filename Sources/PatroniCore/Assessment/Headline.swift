@@ -40,7 +40,7 @@ struct HeadlineRule: Sendable {
 
 extension Assessment {
     package var headline: Headline {
-        for rule in Self.rules { if let headline = rule.say(self) { return headline } }
+        for rule in Self.rules { if let headline = rule.say(self) { return besideEtcd(headline) } }
         return Headline(.unknown, "Whether writes work is not known.", "Ask patronictl why.")
     }
 

@@ -69,7 +69,9 @@ struct InitCommand: MachineCommand {
             let machine = try await setup.run()
             host.say("The superuser's password stands in \(host.layout.memberFile). On each further machine:\n")
             let entry = try await TokenCommand.open(host, reusing: TokenFile(host: host).valid.last)
-            host.say("    \(TokenCommand.joinCommand(machine, entry.token))\n\nThe token is good until \(TokenCommand.words(entry.ends)).")
+            host.say(
+                "    \(TokenCommand.joinCommand(machine, entry.token))\n\nThe token is good until \(TokenCommand.words(entry.ends))."
+            )
         }
     }
 
@@ -100,7 +102,8 @@ struct InitCommand: MachineCommand {
     private func plan(_ host: Host, _ store: JSONObject?) async throws(MachineFailure) -> MachineRecord {
         try Inspection.require(["openssl": "openssl"])
         var machine = MachineRecord(
-            scope: cluster, name: try options.memberName(), address: try OwnAddresses.here.choose(given: options.address),
+            scope: cluster, name: try options.memberName(),
+            address: try OwnAddresses.here.choose(given: options.address),
             role: .founder, runsEtcd: store == nil, stage: .member)
         let (inspection, port) = (Inspection(host: host), options.port ?? 5432)
         var plan = SetupPlan()
@@ -115,7 +118,9 @@ struct InitCommand: MachineCommand {
             plan.resident = debian?.isRunning == true ? debian : .other(in: found.dataDirectory)
         }
         database.programs = try await inspection.programs(version: nil, given: adoption?.programs ?? options.binDir)
-        if let locale, try await !host.tools.run(["env", "LC_ALL=\(locale)", "sh", "-c", "locale 2>&1"]).hasPrefix("LANG") {
+        if let locale,
+            try await !host.tools.run(["env", "LC_ALL=\(locale)", "sh", "-c", "locale 2>&1"]).hasPrefix("LANG")
+        {
             throw MachineFailure("this machine has no locale \(locale): locale -a lists those that it has")
         }
         let passwords = MemberSettings.Passwords(
@@ -136,7 +141,8 @@ struct InitCommand: MachineCommand {
         for (path, _) in MemberSettings.storeFiles(in: store) {
             let file = store.value(at: path[...])?.string ?? ""
             guard file.hasPrefix("/"), try await host.asPostgres.succeeds(["test", "-r", file]) else {
-                throw MachineFailure("\(path.joined(separator: ".")): \(file) has to be an absolute path that postgres can read")
+                throw MachineFailure(
+                    "\(path.joined(separator: ".")): \(file) has to be an absolute path that postgres can read")
             }
         }
         var settings = store

@@ -38,7 +38,8 @@ struct JoinCommand: MachineCommand {
     func carryOut() async throws(MachineFailure) {
         let token = try JoinToken(token ?? tokenFile ?? "")
         guard let (name, port) = Endpoint.split(machine, defaultPort: Layout.Ports().door), !name.contains("/") else {
-            throw MachineFailure("\(machine) is no address: give the IP address or host name that stands before --token")
+            throw MachineFailure(
+                "\(machine) is no address: give the IP address or host name that stands before --token")
         }
         try await Host.changing { host throws(MachineFailure) in
             try await host.services.requireUnits()

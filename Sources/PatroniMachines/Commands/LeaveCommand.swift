@@ -51,16 +51,20 @@ struct RemoveCommand: MachineCommand {
         try await Host.changing { host throws(MachineFailure) in
             let machine = try MachineRecord.require(host.layout)
             guard machine.runsEtcd else {
-                return host.say("Nothing to do: the store is not the cluster's own, and a dead member's key ends by itself.")
+                return host.say(
+                    "Nothing to do: the store is not the cluster's own, and a dead member's key ends by itself.")
             }
             if machines.contains(machine.name) || machines.contains(machine.address) {
                 throw MachineFailure("\(machine.name) is this machine: patroni leave takes it out")
             }
-            let (admin, removal) = (try EtcdAdmin(host, machine), Removal(host: host, machine: machine, names: machines))
+            let (admin, removal) = (
+                try EtcdAdmin(host, machine), Removal(host: host, machine: machine, names: machines)
+            )
             let survey: EtcdSurvey?
             do throws(MachineFailure) { survey = try await admin.survey() } catch {
                 guard force else {
-                    throw MachineFailure("\(error). If all other machines are gone for good, --force goes on without them")
+                    throw MachineFailure(
+                        "\(error). If all other machines are gone for good, --force goes on without them")
                 }
                 survey = nil
             }
@@ -74,7 +78,9 @@ struct RemoveCommand: MachineCommand {
             }
             let members = try await removal.find(in: survey, admin)
             if members.isEmpty { return host.say("Nothing to do: etcd has no such member any more.") }
-            host.say("\(members.map(\.label).listed("and")) will be removed from etcd, and can only come back by a new join.")
+            host.say(
+                "\(members.map(\.label).listed("and")) will be removed from etcd, and can only come back by a new join."
+            )
             try await host.confirm(unless: yes)
             try await removal.run(members, admin)
         }

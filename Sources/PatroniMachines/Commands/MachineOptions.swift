@@ -55,7 +55,9 @@ struct MachineOptions: ParsableArguments {
         var isSame = isSameCommand && name ?? machine.name == machine.name
         isSame = isSame && IPAddress(address ?? machine.address) == IPAddress(machine.address)
         if let plan = machine.plan, machine.role != .witness {
-            isSame = isSame && port ?? plan.port == plan.port && binDir ?? plan.postgres("bin_dir") == plan.postgres("bin_dir")
+            isSame =
+                isSame && port ?? plan.port == plan.port
+                && binDir ?? plan.postgres("bin_dir") == plan.postgres("bin_dir")
             isSame = isSame && (dataDir == nil || dataDirectory(scope: machine.scope) == plan.postgres("data_dir"))
         }
         if isSame { return }

@@ -52,7 +52,11 @@ struct TokenCommand: MachineCommand {
         async throws(MachineFailure) -> TokenFile.Entry
     {
         let entry: TokenFile.Entry
-        if let known { entry = known } else { entry = try await TokenFile(host: host).add(life: life ?? .seconds(86400)) }
+        if let known {
+            entry = known
+        } else {
+            entry = try await TokenFile(host: host).add(life: life ?? .seconds(86400))
+        }
         try await host.services.enable(Services.door)
         // A door that is about to shut would miss the new token.
         try await host.services.restart(Services.door)

@@ -118,7 +118,8 @@ struct EtcdAdmin: Sendable {
             guard let member = now.member(at: address), member.isWell else {
                 throw MachineFailure(
                     "this machine's etcd does not reach the others: journalctl -u patroni-etcd tells why. All machines "
-                        + "need ports \(host.layout.ports.etcdClients) and \(host.layout.ports.etcdPeers) of each other")
+                        + "need ports \(host.layout.ports.etcdClients) and \(host.layout.ports.etcdPeers) of each other"
+                )
             }
             guard member.isLearner else { return now }
             try await call(try voter(in: now), "cluster/member/promote", ["ID": .string(member.id)])
@@ -161,9 +162,12 @@ struct EtcdAdmin: Sendable {
 
     /// Machines that have left or were removed: `top` does not ask the operator to look after them.
     func departed(_ url: String) async throws(MachineFailure) -> [String] {
-        let range: JSONObject = ["key": Self.key("departed/"), "range_end": Self.key("departed0"), "serializable": true]
+        let range: JSONObject = [
+            "key": Self.key("departed/"), "range_end": Self.key("departed0"), "serializable": true,
+        ]
         return (try await call(url, "kv/range", range, within: .seconds(3))["kvs"]?.array ?? []).compactMap { row in
-            row["key"]?.string.flatMap(Base64.decodeText)?.split(separator: "/").last.map(String.init)
+            let key = String(decoding: row["key"]?.string.flatMap(Base64.decode) ?? [], as: UTF8.self)
+            return key.split(separator: "/").last.map(String.init)
         }
     }
 

@@ -96,7 +96,8 @@ struct EtcdSurvey: Sendable, Equatable {
         }
         let well = rest.count(where: \.isWell)
         if well > rest.count / 2 { return nil }
-        return "without \(member.label) only \(well) of etcd's \(rest.count) voters would answer, which is no majority. "
+        return
+            "without \(member.label) only \(well) of etcd's \(rest.count) voters would answer, which is no majority. "
             + "Bring \(silent.listed("and")) back first, or run patroni remove \(silent.joined(separator: " ")) if "
             + "that machine is gone for good"
     }

@@ -35,7 +35,8 @@ struct EtcdUpkeep: Sendable {
     {
         // This fails when another machine has compacted up to the same revision.
         let revision = JSON(own.status?.revision)
-        _ = try? await admin.call(url, "kv/compaction", ["revision": revision, "physical": true], within: .seconds(120))
+        _ = try? await admin.call(
+            url, "kv/compaction", ["revision": revision, "physical": true], within: .seconds(120))
         try await admin.call(url, "maintenance/defragment", within: .seconds(120))
         let size = EtcdSurvey.Status(try await admin.call(url, "maintenance/status")).size
         guard size < quota / 10 * 9 else {

@@ -26,7 +26,8 @@ final class MachineLock: Sendable {
     static func take(_ layout: Layout) async throws(MachineFailure) -> (lock: MachineLock, tools: Tools) {
         let lock = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
             guard let lock = MachineLock(layout.lock) else {
-                throw MachineFailure("another patroni command, or patroni-care, is at work here: repeat this one after it")
+                throw MachineFailure(
+                    "another patroni command, or patroni-care, is at work here: repeat this one after it")
             }
             return lock
         }

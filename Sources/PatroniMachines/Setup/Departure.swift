@@ -43,7 +43,8 @@ struct Departure {
             if let advice = EtcdSurvey.advice(voters: rest.voters.count) { host.say(advice) }
         }
         let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string
-        if let unfinished = machine.plan?.postgres("data_dir"), machine.role == .founder, machine.plan?.adopts == false {
+        if let unfinished = machine.plan?.postgres("data_dir"), machine.role == .founder, machine.plan?.adopts == false
+        {
             try await host.asPostgres.run(["rm", "-rf", "--", unfinished + ".unfinished"])
         }
         machine.stage = .leaving
@@ -58,7 +59,8 @@ struct Departure {
         try OwnedFile.remove(
             layout.etcdData, layout.etcdConfiguration, layout.storeFile, layout.certificates, layout.authorityKey,
             layout.tokens, EtcdReport.path(scope: machine.scope), layout.record)
-        host.say("\(machine.name) has left \(machine.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))
+        host.say(
+            "\(machine.name) has left \(machine.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))
     }
 
     private func handOver() async throws(MachineFailure) {

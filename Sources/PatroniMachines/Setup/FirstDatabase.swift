@@ -15,7 +15,8 @@ struct FirstDatabase: Sendable {
         guard OwnedFile.isEmpty(data) else { return }
         let (new, programs, postgres) = (data + ".unfinished", plan.postgres("bin_dir"), host.asPostgres)
         let options = (plan.settings["bootstrap"]?["initdb"]?.array ?? []).flatMap { option in
-            option.string.map { ["--\($0)"] } ?? (option.object?.pairs ?? []).map { "--\($0.key)=\($0.value.string ?? "")" }
+            option.string.map { ["--\($0)"] }
+                ?? (option.object?.pairs ?? []).map { "--\($0.key)=\($0.value.string ?? "")" }
         }
         try await postgres.run(["rm", "-rf", "--", new])
         try await postgres.run(

@@ -99,7 +99,8 @@ struct Inspection: Sendable {
             : "stop it, or choose another --port"
         if let server, server.isRunning {
             guard (try? await LocalSQL(host: host, port: port).isUnused()) == true else {
-                throw MachineFailure("the PostgreSQL server in \(server.dataDirectory) has port \(port), and is in use: \(advice)")
+                throw MachineFailure(
+                    "the PostgreSQL server in \(server.dataDirectory) has port \(port), and is in use: \(advice)")
             }
             return server
         }

@@ -30,7 +30,8 @@ struct LocalMember: Sendable {
     func cluster() async throws(MachineFailure) -> Cluster {
         var quiet = Logger(label: "patroni.dcs")
         quiet.logLevel = .critical
-        let place = configuration.storeConfiguration(scope: configuration.scope ?? "", group: configuration.citus?.group)
+        let place = configuration.storeConfiguration(
+            scope: configuration.scope ?? "", group: configuration.citus?.group)
         do throws(StoreFailure) {
             let store = try StoreFactory.make(configuration: place, isControl: true, time: time, logger: quiet)
             let cluster = try await store.readCluster(by: time.now + .seconds(10))
@@ -77,7 +78,8 @@ struct LocalMember: Sendable {
         let answer: HTTPAnswer
         do throws(HTTPFailure) {
             answer = try await client.send(
-                .post, to: leader, "switchover", body: ["leader": .string(leader.name.text)], by: time.now + .seconds(120)
+                .post, to: leader, "switchover", body: ["leader": .string(leader.name.text)],
+                by: time.now + .seconds(120)
             )
         } catch { throw MachineFailure("this member leads, and its agent does not answer: \(error)") }
         guard answer.isSuccess else {
@@ -88,7 +90,9 @@ struct LocalMember: Sendable {
     }
 
     private func page(_ path: String, of member: Member) async -> JSON? {
-        guard let answer = try? await client.send(.get, to: member, path, by: time.now + .seconds(3)) else { return nil }
+        guard let answer = try? await client.send(.get, to: member, path, by: time.now + .seconds(3)) else {
+            return nil
+        }
         return try? JSON.parse(answer.body)
     }
 }

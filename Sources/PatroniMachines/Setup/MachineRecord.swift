@@ -36,7 +36,8 @@ struct MachineRecord: Sendable, Equatable {
             let name = json["name"]?.string, let address = json["address"]?.string,
             let role = json["role"]?.string.flatMap(Role.init), let runsEtcd = json["runs_etcd"]?.bool
         else { throw MachineFailure("\(layout.record) can't be read: bring it back from a backup") }
-        let stage: Stage = SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .member)
+        let stage: Stage =
+            SetupPlan(json["plan"]).map(Stage.settingUp) ?? (json["leaving"] == true ? .leaving : .member)
         return MachineRecord(scope: scope, name: name, address: address, role: role, runsEtcd: runsEtcd, stage: stage)
     }
 

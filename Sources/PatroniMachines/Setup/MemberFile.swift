@@ -5,7 +5,8 @@ import PatroniCore
 
 enum MemberFile {
     static func text(_ tree: JSONObject) -> String {
-        let order = ["scope", "namespace", "name", "restapi", "ctl"] + MemberSettings.stores + ["bootstrap", "postgresql"]
+        let order =
+            ["scope", "namespace", "name", "restapi", "ctl"] + MemberSettings.stores + ["bootstrap", "postgresql"]
         let keys = order.filter { tree[$0] != nil } + tree.keys.filter { !order.contains($0) }
         return """
             # yaml-language-server: $schema=/usr/share/patroni-swift/patroni.schema.json
@@ -21,7 +22,8 @@ enum MemberFile {
         let key = path.last ?? ""
         guard let table = value.object, !table.isEmpty else {
             let entry = YAML.text(.object([key: value])).dropLast()
-            return ["# " + comment(path)] + entry.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+            return ["# " + comment(path)]
+                + entry.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         }
         let heading = YAML.text(.object([key: [:]])).dropLast(" {}\n".count)
         let inner = table.pairs.flatMap { lines($0.value, at: path + [$0.key]) }.map { "  " + $0 }

@@ -52,7 +52,8 @@ struct ResidentServer: Sendable, Equatable {
     /// Stops it in good order, and keeps it from starting with the machine.
     func retire(_ host: Host) async throws(MachineFailure) {
         if let startFile {
-            let text = "# patroni runs PostgreSQL on this port. auto would start this server with the machine.\nmanual\n"
+            let text =
+                "# patroni runs PostgreSQL on this port. auto would start this server with the machine.\nmanual\n"
             try OwnedFile.write(startFile, text, for: .all)
             try await host.tools.run(["systemctl", "daemon-reload"])
             if let unit { try await host.services.stop(unit) }

@@ -100,7 +100,8 @@ struct Setup {
         }
         if machine.runsEtcd {
             try OwnedFile.folder(layout.etcdConfiguration, for: .group(of: layout.etcd))
-            try OwnedFile.write(layout.etcdAuthority, try OwnedFile.read(layout.authority), for: .group(of: layout.etcd))
+            try OwnedFile.write(
+                layout.etcdAuthority, try OwnedFile.read(layout.authority), for: .group(of: layout.etcd))
         }
         try await Authority(host: host).issue(for: machine)
     }

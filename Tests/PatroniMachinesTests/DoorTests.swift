@@ -1,0 +1,116 @@
+// The door that `join` asks, over real TLS: whom it answers, whom the new machine believes, and when it is shut.
+
+import PatroniConfiguration
+import PatroniCore
+import PatroniHTTP
+import PatroniPlatform
+import Synchronization
+import Testing
+
+@testable import PatroniMachines
+
+@Suite("The door") struct DoorTests {
+    private final class Open: Sendable {
+        let machine: TestMachine
+        let token: JoinToken
+        let serving: Task<Void, any Error>
+        var place: Endpoint { Endpoint(host: "127.0.0.1", port: machine.layout.ports.door) }
+
+        init(time: any TimeSource = SystemTime()) async throws {
+            machine = try await TestMachine(1, time: time)
+            token = try await TokenFile(host: machine.host).add(life: .seconds(3600)).token
+            let door = Door(machine.host) { isWitness, client in
+                Invitation(scope: isWitness ? "witnessed" : "shop", seenAddress: client)
+            }
+            let opened = PendingAnswer<Bool>()
+            serving = Task { try await door.serve(at: "127.0.0.1") { opened.give(true) } }
+            try #require(await opened.value(by: SystemTime().now + .seconds(60), time: SystemTime()) == true)
+        }
+
+        deinit { serving.cancel() }
+
+        func ask(_ token: JoinToken, asWitness: Bool = false) async throws -> Invitation {
+            let client = DoorClient(door: place, token: token, host: Host(), patience: .zero)
+            return try await client.invitation(asWitness: asWitness)
+        }
+
+        func get(_ path: String, _ word: String?) async throws -> HTTPAnswer {
+            var tls = ClientTLSSettings()
+            tls.verifiesServer = false
+            let headers = word.map { [(name: "Authorization", value: "Bearer \($0)")] } ?? []
+            let request = HTTPRequest(.get, "https://\(place)/\(path)", headers: headers)
+            return try await HTTPTransport(tls: tls).send(request, by: SystemTime().now + .seconds(60))
+        }
+    }
+
+    /// A clock that moves only when the test says so.
+    private final class StillTime: TimeSource {
+        private let passed = Mutex(Duration.zero)
+        private let start = (SystemTime().now, SystemTime().wallTime)
+        var now: Moment { start.0 + passed.withLock { $0 } }
+        var wallTime: WallTime { start.1 + passed.withLock { $0 } }
+        func pass(_ time: Duration) { passed.withLock { $0 += time } }
+        func sleep(until deadline: Moment) async {
+            await SystemTime().sleep(until: SystemTime().now + .milliseconds(50))
+        }
+    }
+
+    @Test func `a token opens it, and one of another cluster's authority is not believed`() async throws {
+        let door = try await Open()
+        #expect(
+            try await door.ask(try JoinToken("\(door.token)\n")) == Invitation(scope: "shop", seenAddress: "127.0.0.1"))
+        #expect(try await door.ask(door.token, asWitness: true).scope == "witnessed")
+        var foreign = door.token
+        foreign.authorityHash = String(repeating: "0", count: 64)
+        #expect(await complaint { _ = try await door.ask(foreign) }.contains("was told no secret"))
+        var wrong = door.token
+        wrong.secret = String(repeating: "0", count: 32)
+        #expect(await complaint { _ = try await door.ask(wrong) }.contains("does not know this token"))
+    }
+
+    @Test func `a door that shows the right authority without a certificate from it is not asked`() async throws {
+        let (door, other) = (try await Open(), try await TestMachine(1))
+        let shown = try OwnedFile.read(other.layout.authority)
+        try OwnedFile.write(door.machine.layout.authority, shown, for: .all)
+        var token = door.token
+        token.authorityHash = try await Authority.first(in: shown, Tools()).hash
+        #expect(await complaint { _ = try await door.ask(token) }.contains("Check the address"))
+    }
+
+    @Test func `without a token it says nothing, makes the address wait, and shuts with the last token`() async throws {
+        let time = StillTime()
+        let door = try await Open(time: time)
+        let wrong: [(String, String?)] = [
+            ("authority", nil), ("invitation", nil), ("invitation", door.token.name), ("", door.token.secret),
+        ]
+        for (path, word) in wrong {
+            let answer = try await door.get(path, word)
+            #expect(answer.status == 403 && answer.body.isEmpty)
+            #expect(try await door.get("invitation", door.token.secret).status == 429)
+            time.pass(Guesses.longestWait)
+        }
+        #expect(try await door.get("invitation", door.token.secret).status == 200)
+        time.pass(.seconds(3600))
+        try await door.serving.value
+        #expect(await complaint { _ = try await door.ask(door.token) }.contains("open only while a token is valid"))
+    }
+
+    @Test func `an address gets about one guess a minute, and many addresses share a wait`() {
+        var (guesses, tries) = (Guesses(), 0)
+        let start = Moment(nanoseconds: 0)
+        for second in 0..<3600 where guesses.mayTry("a", at: start + .seconds(second)) {
+            guesses.wasWrong("a", at: start + .seconds(second))
+            tries += 1
+        }
+        #expect(tries == 65)
+        #expect(guesses.mayTry("b", at: start + .seconds(3599)))
+        guesses = Guesses()
+        for address in 0...Guesses.addresses { guesses.wasWrong("\(address)", at: start) }
+        #expect(!guesses.mayTry("new", at: start))
+    }
+
+    @Test(arguments: ["", "K1", "K1abc.def.012", "K2" + String(repeating: "0", count: 114)])
+    func `a token that is not whole is told from a wrong one`(_ text: String) async {
+        #expect(await complaint { _ = try JoinToken(text) }.contains("no whole token"))
+    }
+}
