@@ -103,6 +103,9 @@ class Machine:
         time.sleep(0.5)
         until(is_up)
 
+    def add_address(self, address):
+        call('ip', '-n', self.network, 'address', 'add', f'{address}/24', 'dev', 'eth0')
+
     def die(self):
         """Its address falls silent, as that of a machine without power does."""
         if self.process is None:

@@ -92,10 +92,12 @@ struct InitCommand: MachineCommand {
             section.apply(
                 patch: name == "zookeeper" ? ["use_ssl": true] : [name == "consul" ? "scheme" : "protocol": "https"])
         }
-        let loader = ConfigurationLoader(path: nil, environment: variables)
+        // etcd's login counts only beside a variable that names its servers.
+        let all = variables.merging(["PATRONI_ETCD3_HOSTS": first]) { $1 }
+        let loader = ConfigurationLoader(path: nil, environment: all)
         let extras = try MachineFailure.catching { try loader.load(allowsNothing: true).values }
-        var tree: JSONObject = [name: .object(section)]
-        tree.apply(patch: [name: extras[name] ?? [:], "namespace": extras["namespace"] ?? .null])
+        var tree: JSONObject = [name: extras[name] ?? [:]]
+        tree.apply(patch: [name: .object(section), "namespace": extras["namespace"] ?? .null])
         return tree
     }
 

@@ -11,8 +11,10 @@ struct Adoption: Sendable {
 
     /// As `patroni --generate-config` writes it.
     let draft: JSON
+    /// The server's replication slots. The agent drops slots that it is not told of, and with them their readers' place.
+    let slots: [String]
 
-    init(draft: JSON) { self.draft = draft }
+    init(draft: JSON, slots: [String] = []) { (self.draft, self.slots) = (draft, slots) }
 
     init(_ sql: LocalSQL) async throws(MachineFailure) {
         let roles = "'\(Self.superuser)', '\(Self.replicator)'"
@@ -31,6 +33,8 @@ struct Adoption: Sendable {
         }
         let program = FileReading.link("/proc/self/exe") ?? "patroni"
         let text = try await sql.host.asPostgres.run([program, "--generate-config", "--dsn", sql.login()])
+        slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
+            .split(separator: " ").map(String.init)
         draft = try MachineFailure.catching { try YAML.parse(text) }
     }
 
@@ -64,5 +68,8 @@ struct Adoption: Sendable {
                 "pg_ident": draft["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
             ],
         ])
+        if !slots.isEmpty {
+            tree.set(.array(slots.map { ["name": .string($0)] }), at: ["bootstrap", "dcs", "ignore_slots"])
+        }
     }
 }
