@@ -169,7 +169,7 @@ extension LogRecord {
         localtime_r(&seconds, &parts)
         var buffer = [CChar](repeating: 0, count: 256)
         let length = strftime(&buffer, buffer.count, dateFormat ?? "%Y-%m-%d %H:%M:%S", &parts)
-        let text = String(cString: Array(buffer[..<length]))
+        let text = String(decoding: buffer[..<length].map(UInt8.init(bitPattern:)), as: UTF8.self)
         if dateFormat != nil { return text }
         let milliseconds = (time.microseconds - time.secondsSince1970 * 1_000_000) / 1000
         return text + "," + Int(milliseconds).padded(3)
