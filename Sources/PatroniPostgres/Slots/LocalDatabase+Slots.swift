@@ -17,7 +17,8 @@ extension LocalDatabase {
             let (local, time) = (reaching.localConnection(.patroni, statementTimeout: false), time)
             let round = try await SlotKeeper.keep(
                 wanted, ignored: IgnoredSlots(wishes.cluster, citusDatabase: settings.citus?.database),
-                isPaused: wishes.settings.isPaused,
+                // Until the store has a configuration, `ignore_slots` is not known: unknown slots stay, as in a pause.
+                isPaused: wishes.settings.isPaused || wishes.cluster.configuration == nil,
                 mayCleanHorizons: wishes.mayCleanHorizons, connection, by: deadline
             ) { database throws(SQLError) in
                 var connection = local
