@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
+import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
 import Testing
@@ -53,6 +54,13 @@ import Testing
         let tree = try command.store(variables: ["PATRONI_ETCD3_USERNAME": "u", "PATRONI_NAME": "other"])
         #expect(tree == ["etcd3": ["hosts": ["a:2379", "b:2379"], "protocol": "https", "username": "u"]])
         #expect(throws: MachineFailure.self) { try InitCommand.parse(["shop", "--etcd", "a:b"]).store(variables: [:]) }
+    }
+
+    @Test(arguments: [("consul", "https://127.0.0.1:8501"), ("zookeeper", "a:2181,b:2181"), ("etcd", "a:2379")])
+    func `each option names its store as the agent reads it`(_ store: String, _ servers: String) throws {
+        let tree = try #require(try InitCommand.parse(["shop", "--\(store)", servers]).store(variables: [:]))
+        #expect(try ControlConfiguration(local: tree).store.section.hasPrefix(store))
+        #expect(IgnoredSettings.inFile(tree, dynamic: [:]).isEmpty)
     }
 
     @Test func `the address is guessed only where it is clear`() async throws {
