@@ -209,7 +209,9 @@ extension Agent {
 
     /// Agreeing is a promise, so it is recorded before it is sent.
     package func takeHeartbeat(of leader: MemberName, on stamp: KeyVersion?) -> HeartbeatAnswer {
-        guard let known = knownCluster, known.leader?.name == leader, leader != me else { return .refused }
+        guard let known = knownCluster, leader != me else { return .refused }
+        // In failsafe mode a leader outlives its key.
+        guard (known.leader?.name ?? lease.promisedLeader(at: now, me: me)) == leader else { return .refused }
         // If the list and the leader key name different leaders, the list decides.
         if let other = known.takeoverList(settings).leader, !other.matches(leader) { return .refused }
         if let seal = contact.seal, seal.leader == leader, seal.binds(known) { return .sealed }

@@ -153,6 +153,8 @@ extension Agent {
         }
         storeSight.see(read, at: parts.time.wallTime)
         lease.look(at: read, me: me)
+        // A standby has taken the key before the lease's end. No demotion ends the lease if the fencer has ended PostgreSQL.
+        if let leader = read.leader?.name, leader != me, lease.isValid(at: now) { giveLeaseUp() }
         contact.failsafe.read(read, at: now)
         await adopt(read.configuration)
         contact.allowance.look(

@@ -21,6 +21,7 @@ struct Checks {
     private var clusterPromotion = ClusterPromotion()
     /// The version of `/sync` when the cluster became a standby cluster.
     private var syncBeforeDemotion: KeyVersion?
+    private var successors = TakeoverList.noSuccessors
 
     /// A forced failover may lose commits that the candidate does not have; that is the operator's choice.
     private struct ManualFailover {
@@ -148,6 +149,7 @@ struct Checks {
     mutating func storeChanged(_ world: World, _ event: KeyEvent) {
         switch event.key {
         case ClusterKey.sync: syncChanged(world, world.store.cluster.sync)
+        case ClusterKey.successors: successorsChanged(world, world.store.cluster)
         case ClusterKey.configuration:
             modeChanged(world, world.store.cluster)
             clusterPromotion.configurationChanged(world)
@@ -179,6 +181,15 @@ struct Checks {
         if sync.quorum < 0 || sync.quorum > sync.standbys.count {
             world.violate(.keys, "the sync key wants \(sync.quorum) of \(sync.standbys.count) standbys")
         }
+    }
+
+    /// A leader takes another name in its list for a takeover, and steps down. So only a takeover may write one there.
+    private mutating func successorsChanged(_ world: World, _ cluster: Cluster) {
+        defer { successors = cluster.successors }
+        guard let leader = cluster.leader, successors.isLed(by: leader.name), let writer = cluster.successors.leader,
+            writer != leader.name, successors.version?.number ?? 0 >= leader.version?.number ?? .max
+        else { return }
+        world.violate(.keys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
     }
 
     /// An operator who switches synchronous replication off gives up its promise, even while the sync key remains.
