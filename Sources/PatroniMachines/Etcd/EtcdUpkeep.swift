@@ -10,7 +10,7 @@ struct EtcdUpkeep: Sendable {
     func carryOut(_ chore: EtcdChore, _ condition: EtcdCondition) async throws(MachineFailure) -> String? {
         guard let own = condition.own, let url = own.clientURL else { return nil }
         // A full etcd grants no lease, so there are no turns; it takes no writes that could be disturbed, either.
-        if chore == .freeSpace { return try await freeSpace(own, url, quota: condition.quota) }
+        if chore == .freeSpace { return try await freeSpace(condition, url) }
         var done: String?
         _ = try await admin.inTurn(own.name, url) { () throws(MachineFailure) in
             let now = try await admin.survey()
@@ -31,23 +31,32 @@ struct EtcdUpkeep: Sendable {
         return done
     }
 
-    private func freeSpace(_ own: EtcdSurvey.Member, _ url: String, quota: Int64) async throws(MachineFailure) -> String
-    {
+    /// For all members: one that stays full raises the alarm anew, and its own machine may never see it in between.
+    private func freeSpace(_ condition: EtcdCondition, _ url: String) async throws(MachineFailure) -> String {
         // This fails when another machine has compacted up to the same revision.
-        let revision = JSON(own.status?.revision)
-        _ = try? await admin.call(
-            url, "kv/compaction", ["revision": revision, "physical": true], within: .seconds(120))
-        try await admin.call(url, "maintenance/defragment", within: .seconds(120))
-        let size = EtcdSurvey.Status(try await admin.call(url, "maintenance/status")).size
-        guard size < quota / 10 * 9 else {
-            throw MachineFailure("etcd's keys alone take \(ByteCount(size).short), so it stays full")
+        let compaction: JSONObject = ["revision": JSON(condition.own?.status?.revision), "physical": true]
+        _ = try? await admin.call(url, "kv/compaction", compaction, within: .seconds(120))
+        for member in condition.survey.members where member.isWell {
+            guard let url = member.clientURL else { continue }
+            // A member compacts by itself, so it may need a moment more than the one that was asked.
+            try await eventually(within: .seconds(10)) { () throws(MachineFailure) in
+                if try await size(at: url) < condition.quota / 2 { return }
+                try await admin.call(url, "maintenance/defragment", within: .seconds(120))
+                let size = try await size(at: url)
+                guard size < condition.quota / 10 * 9 else {
+                    throw MachineFailure("etcd's keys alone take \(ByteCount(size).short), so it stays full")
+                }
+            }
         }
-        // An alarm names the member that took the refused write. Each member that is still full raises one anew.
         for alarm in try await admin.call(url, "maintenance/alarm", ["action": "GET"])["alarms"]?.array ?? []
         where alarm["alarm"] == "NOSPACE" {
             let end: JSONObject = ["action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0"]
             try await admin.call(url, "maintenance/alarm", end)
         }
         return "compacted and defragmented etcd, which was full, and ended its alarm"
+    }
+
+    private func size(at url: String) async throws(MachineFailure) -> Int64 {
+        EtcdSurvey.Status(try await admin.call(url, "maintenance/status")).size
     }
 }
