@@ -33,9 +33,16 @@ package struct Mutation: Sendable {
         self.kind = kind
     }
 
+    /// A seed's plan without the mistake.
+    func cleanPlan(seed: UInt64) -> HistoryPlan {
+        var plan = HistoryPlan(seed: seed, mode: mode)
+        if let links = Self.aimedFaults[name] { plan.chain = FaultChain(start: .seconds(45), links: links) }
+        return plan
+    }
+
     /// A seed's plan with the mistake in it.
     func plan(seed: UInt64) -> HistoryPlan {
-        var plan = HistoryPlan(seed: seed, mode: mode)
+        var plan = cleanPlan(seed: seed)
         switch kind {
         case .withoutRules(let names): plan.rules = plan.rules.map { $0.without(names) }
         case .spoil(let spoil): plan.spoil = spoil

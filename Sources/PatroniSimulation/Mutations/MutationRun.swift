@@ -41,7 +41,7 @@ extension Mutation {
         guard let violation = History.run(plan(seed: seed), blueprints: blueprints).violation,
             invariants.contains(violation.invariant),
             // A history that also fails without the mistake proves nothing.
-            History.run(HistoryPlan(seed: seed, mode: mode), blueprints: blueprints).violation == nil
+            History.run(cleanPlan(seed: seed), blueprints: blueprints).violation == nil
         else { return nil }
         return violation.invariant
     }
