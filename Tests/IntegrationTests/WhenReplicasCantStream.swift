@@ -18,7 +18,7 @@ extension IntegrationTests {
             return options
         }
 
-        @Test func `a password that has changed, then log that is gone`() async throws {
+        @Test func `a password that has changed, then WAL that is gone`() async throws {
             let ours = try await Lab.shared.value.ours
             try await TestCluster.with(.embedded, members: [ours, ours], options: Self.options) { cluster in
                 let leader = try await cluster.waitForLeader()
@@ -43,7 +43,8 @@ extension IntegrationTests {
                 try standby.start(with: ["NOTIFY_SOCKET": heard.socket, "WATCHDOG_USEC": "6000000"])
                 try await eventually("\(standby.name) says what helps") {
                     let why = try await standby.control("why").output
-                    return why.contains("has already been removed; only a new copy helps") ? true : nil
+                    return why.contains("has already been removed; only a new copy helps")
+                        && why.contains(#/Copy its data anew \(.*\): [\d.]+ MB, at 100 MB\/s some/#) ? true : nil
                 }
                 #expect(try await standby.control("reinit batman \(standby.name) --force --wait").succeeded)
                 try await cluster.waitForStreaming(standby)

@@ -10,10 +10,11 @@ extension Mutation {
             FaultChain.Link(wait: .delay(delay), fault: fault, lasts: span)
         }
         return [
-            // The winner of an election stands still until another member leads.
+            // The winner of an election stands still until another member leads, and again before it can undo its promotion.
             "promotes-late": [
                 link(.nodeCrash(0)),
-                FaultChain.Link(wait: .until(.acquired(1), .seconds(1)), fault: .agentFreeze(1), lasts: .seconds(60)),
+                FaultChain.Link(wait: .until(.acquired(1), .seconds(1)), fault: .agentFreeze(1), lasts: .seconds(95)),
+                FaultChain.Link(wait: .until(.promotionTold(1), .zero), fault: .agentFreeze(1), lasts: .seconds(10)),
             ],
             // The primary comes back to one sealed standby while the other one takes over.
             "seal-leaks": [

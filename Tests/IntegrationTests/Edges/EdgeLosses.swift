@@ -48,6 +48,25 @@ extension IntegrationTests {
             try await Shell.check("kill -KILL \(senders) || true")
         }
 
+        @Test func `without pg_rewind the advice is a new copy, with its size and time`() async throws {
+            var options = Self.options
+            options.dynamicPostgres = ["use_pg_rewind: false"]
+            try await TestCluster.with(.etcd3, options: options) { cluster in
+                try await cluster.write("CREATE TABLE load (n int PRIMARY KEY, t text)")
+                let old = try await cluster.waitForLeader()
+                try await load(old, from: 1, to: "\(cluster.folder)/confirmed")
+                try await die(old)
+                let leader = try await cluster.waitForLeader(otherThan: old, within: .seconds(60))
+                try old.start()
+                try await eventually("top advises a new copy", within: .seconds(60)) {
+                    let said = try await leader.control("top").output.split(whereSeparator: \.isWhitespace).joined(
+                        separator: " ")
+                    if said.contains(#/Copy its data anew \(.*\): [\d.]+ MB, at 100 MB\/s some/#) { return true }
+                    throw Missing(what: "advice: \(said)")
+                }
+            }
+        }
+
         @Test func `what the client misses is what patronictl lost names`() async throws {
             try await TestCluster.with(.etcd3, options: Self.options) { cluster in
                 try await cluster.write("CREATE TABLE load (n int PRIMARY KEY, t text)")
