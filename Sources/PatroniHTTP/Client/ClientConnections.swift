@@ -76,7 +76,8 @@ final class ClientConnections: Sendable {
             throw .cannotConnect("\(target): not a valid address")
         }
         do {
-            let channel = try await channel(to: address.origin, by: deadline)
+            let early = EarlyFailure()
+            let channel = try await channel(to: address.origin, by: deadline, early)
             let answer = channel.eventLoop.makePromise(of: Exchange.Answer.self)
             let exchange = Exchange(
                 head: HTTPRequestHead(request, to: address), body: request.body, target: target, deadline: deadline,
@@ -85,7 +86,7 @@ final class ClientConnections: Sendable {
                     if let self { keep(channel, for: address.origin) } else { channel.close(promise: nil) }
                 })
             channel.writeAndFlush(exchange).whenFailure { error in
-                answer.fail(error)
+                answer.fail(early.error.withLock { $0 } ?? error)
                 channel.close(promise: nil)
             }
             return try await withTaskCancellationHandler {
@@ -98,7 +99,8 @@ final class ClientConnections: Sendable {
         }
     }
 
-    private func channel(to origin: Origin, by deadline: NIODeadline) async throws -> any Channel {
+    private func channel(to origin: Origin, by deadline: NIODeadline, _ early: EarlyFailure) async throws -> any Channel
+    {
         if let idle = takeIdle(origin) { return idle }
         let context: NIOSSLContext? =
             if origin.isSecure {
@@ -108,7 +110,7 @@ final class ClientConnections: Sendable {
         let opened = loop.makePromise(of: (any Channel).self)
         let opening = ClientBootstrap(group: loop).connectTimeout(max(.nanoseconds(1), deadline - .now()))
             .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try Self.prepare(channel, for: origin, context) }
+                channel.eventLoop.makeCompletedFuture { try Self.prepare(channel, for: origin, context, early) }
             }.connect(host: addresses[origin.host] ?? origin.host, port: origin.port)
         opening.cascade(to: opened)
         return try await withTaskCancellationHandler {
@@ -121,7 +123,9 @@ final class ClientConnections: Sendable {
         }
     }
 
-    private static func prepare(_ channel: any Channel, for origin: Origin, _ context: NIOSSLContext?) throws {
+    private static func prepare(
+        _ channel: any Channel, for origin: Origin, _ context: NIOSSLContext?, _ early: EarlyFailure
+    ) throws {
         let pipeline = channel.pipeline.syncOperations
         if let context {
             // A server chooses its certificate by a name, which an address is not.
@@ -129,7 +133,7 @@ final class ClientConnections: Sendable {
             try pipeline.addHandler(NIOSSLClientHandler(context: context, serverHostname: name))
         }
         try pipeline.addHTTPClientHandlers()
-        try pipeline.addHandler(ExchangeHandler(isSecure: origin.isSecure))
+        try pipeline.addHandler(ExchangeHandler(isSecure: origin.isSecure, early))
     }
 
     // MARK: kept connections

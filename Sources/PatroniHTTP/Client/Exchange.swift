@@ -3,6 +3,7 @@
 import NIOCore
 import NIOHTTP1
 import NIOTLS
+import Synchronization
 
 /// What a connection is given to do.
 struct Exchange: Sendable {
@@ -25,6 +26,12 @@ struct Exchange: Sendable {
     let release: @Sendable (any Channel) -> Void
 }
 
+/// What went wrong on a new connection before its first request was written. A handshake begins at once, and its failure would
+/// otherwise look like a closed connection.
+final class EarlyFailure: Sendable {
+    let error = Mutex<(any Error)?>(nil)
+}
+
 /// Writes a request, and collects its answer. A connection carries one exchange at a time.
 final class ExchangeHandler: ChannelDuplexHandler {
     typealias InboundIn = HTTPClientResponsePart
@@ -43,7 +50,9 @@ final class ExchangeHandler: ChannelDuplexHandler {
     /// The server can read: over TLS only after the handshake.
     private var isReady: Bool
 
-    init(isSecure: Bool) { isReady = !isSecure }
+    private let early: EarlyFailure
+
+    init(isSecure: Bool, _ early: EarlyFailure) { (isReady, self.early) = (!isSecure, early) }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let exchange = Self.unwrapOutboundIn(data)
@@ -123,7 +132,10 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        guard let target = progress?.exchange.target else { return context.close(promise: nil) }
+        guard let target = progress?.exchange.target else {
+            early.error.withLock { $0 = $0 ?? error }
+            return context.close(promise: nil)
+        }
         fail(HTTPFailure(error, target: target), context)
     }
 
