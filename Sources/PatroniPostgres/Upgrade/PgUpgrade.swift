@@ -53,18 +53,29 @@ struct PgUpgrade: Sendable {
         return text.isEmpty ? "\(result.ending)" : String(text.prefix(1000))
     }
 
+    /// What pg_restore has complained about. pg_upgrade only names that log, which is deleted with the new data directory.
+    private static func errors(in folder: String) -> [String] {
+        let logs = ((try? FileReading.names(in: folder)) ?? []).filter { $0.hasPrefix("pg_upgrade_dump_") }.sorted()
+        return logs.flatMap { name in
+            let end = String(
+                decoding: (try? FileReading.end(of: "\(folder)/\(name)", atMost: 4096)) ?? [], as: UTF8.self)
+            return end.split(whereSeparator: \.isNewline).drop { !$0.contains("error:") }.prefix(3).map(\.trimmed)
+        }
+    }
+
     /// pg_upgrade names what it doesn't like in text files below the new data directory.
     private func details() async -> [String] {
         let root = "\(new.data)/pg_upgrade_output.d"
         return await offPool {
             let runs = ((try? FileReading.names(in: root)) ?? []).sorted()
             guard let run = runs.last, let names = try? FileReading.names(in: "\(root)/\(run)") else { return [] }
-            return names.filter { $0.hasSuffix(".txt") }.sorted().compactMap { name in
-                (try? FileReading.text("\(root)/\(run)/\(name)")).map { text in
-                    text.split(whereSeparator: \.isNewline).prefix(5).map(\.trimmed)
-                        .joined(separator: ", ")
+            return Self.errors(in: "\(root)/\(run)/log")
+                + names.filter { $0.hasSuffix(".txt") }.sorted().compactMap { name in
+                    (try? FileReading.text("\(root)/\(run)/\(name)")).map { text in
+                        text.split(whereSeparator: \.isNewline).prefix(5).map(\.trimmed)
+                            .joined(separator: ", ")
+                    }
                 }
-            }
         }
     }
 }
