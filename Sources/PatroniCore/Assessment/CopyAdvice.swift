@@ -21,9 +21,13 @@ extension Assessment {
 
     /// The reason without the advice, and the advice with its cost. Nil: something else than a new copy may help.
     func copyAdvice(for name: MemberName, in reason: Substring) -> (why: String, cure: String)? {
-        guard let mark = reason.firstRange(of: CopyAdvice.mark) else { return nil }
+        let copy = "its data anew\(key("i", "reinit \(facts.scope) \(name)"))\(copyCost.map { ": \($0)" } ?? "")."
+        guard let mark = reason.firstRange(of: CopyAdvice.mark) else {
+            // PostgreSQL's words for a standby that has WAL which the leader never had.
+            guard !facts.settings.usePgRewind, reason.contains("is not in this server's history") else { return nil }
+            return (String(reason), "Switch postgresql.use_pg_rewind on, or copy \(copy)")
+        }
         let why = String(reason[..<mark.lowerBound].dropLast { $0 == " " } + reason[mark.upperBound...])
-        let cost = copyCost.map { ": \($0)" } ?? ""
-        return (why, "Copy its data anew\(key("i", "reinit \(facts.scope) \(name)"))\(cost).")
+        return (why, "Copy \(copy)")
     }
 }

@@ -61,7 +61,9 @@ extension IntegrationTests {
                 try await eventually("top advises a new copy", within: .seconds(60)) {
                     let said = try await leader.control("top").output.split(whereSeparator: \.isWhitespace).joined(
                         separator: " ")
-                    if said.contains(#/Copy its data anew \(.*\): [\d.]+ MB, at 100 MB\/s some/#) { return true }
+                    if said.contains(#/use_pg_rewind on, or copy its data anew \(.*\): [\d.]+ MB, at 100 MB\/s some/#) {
+                        return true
+                    }
                     throw Missing(what: "advice: \(said)")
                 }
             }

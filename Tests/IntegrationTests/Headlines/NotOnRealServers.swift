@@ -55,7 +55,7 @@ extension RealSituation {
                 "the leader has removed WAL that a replica needs":
                     "needs a limit for slots: WhenReplicasCantStream has a cluster of its own for it",
                 "a former leader's history went another way, and pg_rewind can't help":
-                    "needs a cluster without pg_rewind: EdgeLosses has one",
+                    "needs two timelines of one number; EdgeLosses has a former leader without pg_rewind",
                 "a replica reads from the archive": "only while an archive has what the leader has removed",
                 "a replica has the tag nostream, and so reads from the archive only": "as above",
                 "a replica is on an old timeline": "over with the next turn of its agent",
