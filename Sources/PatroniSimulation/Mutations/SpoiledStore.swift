@@ -69,7 +69,11 @@ struct SpoiledStore: ConfigurationStore {
     func writeSuccessors(_ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome {
         let old = world.store.cluster.successors
         let isShrinking = old.isLed(by: name) && list.standbys.count < old.standbys.count
-        if spoil == .dropsSuccessorsAlone && isShrinking { return .written(nil) }
+        if spoil == .dropsSuccessorsAlone, isShrinking {
+            // An answer takes time: the leader repeats the write as long as the store shows the old list.
+            await world.pass(world.lives[life], .milliseconds(20))
+            return .written(nil)
+        }
         return await inner.writeSuccessors(list, ifVersion: ifVersion, by: deadline)
     }
 
