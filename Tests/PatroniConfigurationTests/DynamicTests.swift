@@ -59,7 +59,8 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{}", nil, 2), ("{synchronous_mode: on}", TakeoverList.Key.sync, 2), ("{sealed_failover: Always}", .successors, 5),
+        ("{}", nil, 2), ("{synchronous_mode: on}", TakeoverList.Key.sync, 2),
+        ("{sealed_failover: Always}", .successors, 5),
         ("{sealed_failover: always, synchronous_mode: quorum}", .sync, 2),
         ("{sealed_failover: always, sealed_failover_silence: 8s}", .successors, 8),
         ("{sealed_failover: always, sealed_failover_silence: 0}", .successors, 2),

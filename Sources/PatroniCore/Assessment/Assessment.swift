@@ -154,18 +154,21 @@ package struct Assessment: Sendable {
                 brief: "replay is paused", says: "\(name) has paused replay\(lag): its readers see old data.",
                 todo: "SELECT pg_wal_replay_resume() on \(name) lets it go on.")
         }
-        if let lag = row.progress?.current.lag, settings.maximumLagOnFailover > .zero,
+        let leaderRuns = leader.map { facts.answers[$0.name]?.silence == nil && $0.state != "stopped" } ?? false
+        let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
+        let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
+        let reason = lacksStream ? facts.answers[name]?.why?["trouble"]?.string : nil
+        // A standby that says why it doesn't stream is behind for that reason.
+        if reason == nil, let lag = row.progress?.current.lag, settings.maximumLagOnFailover > .zero,
             lag > settings.maximumLagOnFailover
         {
             return Trouble(
                 brief: "too far behind", says: "\(name) is \(lag.short) behind.",
                 todo: "If it does not catch up, look at disk and network of \(name).")
         }
-        let leaderRuns = leader.map { facts.answers[$0.name]?.silence == nil && $0.state != "stopped" } ?? false
-        let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
-        guard leaderRuns, row.state != "streaming", !isArchiveOnly else { return nil }
+        guard lacksStream else { return nil }
         let brief = row.state == "in archive recovery" ? "reads from the archive" : "does not stream"
-        guard let reason = facts.answers[name]?.why?["trouble"]?.string else {
+        guard let reason else {
             return Trouble(
                 brief: brief, says: "\(name) does not stream.",
                 todo: "Wait some seconds; then read the server's log on \(name).")
