@@ -306,6 +306,10 @@ extension Memory {
             // A standby that moves to another upstream may hold more WAL than the new one (HA-234).
             if outcome == .succeeded { divergence = .unchecked }
         }
+        // The cluster was promoted meanwhile: WAL that agrees with the other site's may differ from the new primary's.
+        if !settings.isStandbyCluster, job == .rewind(from: .remote) || job == .checkDivergence(from: .remote) {
+            divergence = .unchecked
+        }
     }
 
     /// The recorded beginning of a timeline, when this member's timeline of the same number is another one: its own history file

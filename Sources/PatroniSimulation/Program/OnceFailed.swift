@@ -122,6 +122,10 @@ enum OnceFailed {
         // standby that lacks too much is no successor; a promotion lasts as long as its replay.
         HistoryName(seed: 640_959, mode: .brief), HistoryName(seed: 1_258_609, mode: .brief),
         HistoryName(seed: 1_688_344, mode: .brief), HistoryName(seed: 916, mode: .mixed),
+        // A standby cluster was promoted while a member was rewound to the other site, and that member followed uncompared.
+        HistoryName(seed: 10_009_622, mode: .brief),
+        // A leader that woke up after a takeover wrote its name into the new leader's successors.
+        HistoryName(seed: 30, mode: .successors),
     ]
 
     /// Known failures without a fix. Runs report them, but they don't fail unrelated changes.
