@@ -24,11 +24,19 @@ extension Memory {
     mutating func comparedWithRemote(_ divergence: Divergence, secondsAgo: Int = 0) {
         ended(
             .checkDivergence(from: .remote), .divergence(divergence), at: .start - .seconds(secondsAgo),
-            settings: ClusterSettings())
+            settings: Observation.standby.ofStandbyCluster.settings)
     }
 }
 
 @Suite("A standby cluster") struct StandbyClusterTests {
+    @Test func `a rewind to the other site is no comparison with a leader that was promoted meanwhile`() {
+        var (before, after) = (Memory(), Memory())
+        before.ended(
+            .rewind(from: .remote), .succeeded, at: .start, settings: Observation.standby.ofStandbyCluster.settings)
+        after.ended(.rewind(from: .remote), .succeeded, at: .start, settings: ClusterSettings())
+        #expect(before.divergence == .none && after.divergence == .unchecked)
+    }
+
     static let rewinds: @Sendable (inout ClusterSettings) -> Void = { $0.usePgRewind = true }
     static let leads: @Sendable (inout Memory) -> Void = { $0.wasStandbyLeader() }
     static func led(_ divergence: Divergence, secondsAgo: Int = 0) -> @Sendable (inout Memory) -> Void {
