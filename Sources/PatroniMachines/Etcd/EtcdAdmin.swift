@@ -37,7 +37,7 @@ struct EtcdAdmin: Sendable {
         do throws(HTTPFailure) { answer = try await http.send(request, by: host.time.now + limit) } catch {
             throw MachineFailure("etcd does not answer: \(error)")
         }
-        let json = try? JSON.parse(answer.body)
+        let json = answer.json
         guard let json, answer.isSuccess else {
             throw MachineFailure("etcd at \(url) refuses: \(json?["message"]?.string ?? "status \(answer.status)")")
         }

@@ -93,6 +93,6 @@ struct LocalMember: Sendable {
         guard let answer = try? await client.send(.get, to: member, path, by: time.now + .seconds(3)) else {
             return nil
         }
-        return try? JSON.parse(answer.body)
+        return answer.json
     }
 }

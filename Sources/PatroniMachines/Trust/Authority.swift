@@ -80,7 +80,7 @@ struct Authority: Sendable {
             let certificate = try await host.tools.run(
                 [
                     "openssl", "ca", "-config", settings, "-batch", "-notext", "-in", request, "-startdate",
-                    Self.date(now + (.zero - Self.backdating)), "-enddate", Self.date(now + life),
+                    Self.date(now - Self.backdating), "-enddate", Self.date(now + life),
                 ] + signer)
             return (certificate, try OwnedFile.read(key))
         }

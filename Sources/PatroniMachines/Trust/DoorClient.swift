@@ -27,7 +27,7 @@ struct DoorClient: Sendable {
         // The authority signs this cluster's machines alone, so any name of the machine will do.
         tls.verifiesHostname = false
         let answer = try await get(asWitness ? "invitation?witness" : "invitation", token.secret, tls)
-        guard let invitation = Invitation(try? JSON.parse(answer.body)) else {
+        guard let invitation = Invitation(answer.json) else {
             throw MachineFailure("\(door) answers in an unknown form: install the same version on both machines")
         }
         return invitation
