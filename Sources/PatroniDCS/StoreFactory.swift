@@ -65,8 +65,8 @@ package enum StoreFactory {
         switch configuration.store {
         case .embedded(let settings):
             let backend = EmbeddedBackend(
-                path: settings.path, cluster: path, owner: configuration.name.text, timings: StoreTimings(),
-                isControl: isControl, time: time, logger: logger)
+                path: settings.path, cluster: path, owner: configuration.name.text, isControl: isControl, time: time,
+                logger: logger)
             return PathStore(backend, member: configuration.name)
         case .kubernetes(let settings):
             let access = try KubernetesAccess.find(settings, environment: environment)

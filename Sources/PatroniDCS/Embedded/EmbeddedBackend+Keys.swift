@@ -93,13 +93,7 @@ extension EmbeddedBackend {
         _ condition: WriteCondition, _ key: String, _ database: SQLiteConnection
     ) throws(SQLiteError) -> Bool {
         if condition == .always { return true }
-        let stored = try current(key, database)
-        return switch condition {
-        case .always: true
-        case .absent: stored == nil
-        case .version(let version): stored?.version == version
-        case .value(let value): stored?.value == value
-        }
+        return condition.holds(for: try current(key, database))
     }
 
     func store(

@@ -22,7 +22,7 @@ actor EmbeddedBackend: KeyBackend {
     let isControl: Bool
     let logger: Logger
     let news: AsyncStream<StoreChange>.Continuation
-    var session: KeySession<Int64>
+    var session = KeySession<Int64>(StoreTimings())
     var connection: EmbeddedFile?
     /// Marks the sessions of this boot: the expiry times of earlier boots mean nothing now.
     let boot: String
@@ -32,10 +32,7 @@ actor EmbeddedBackend: KeyBackend {
     var nextExpiry: Moment?
     var watcher: Task<Void, Never>?
 
-    init(
-        path: String, cluster: ClusterPath, owner: String, timings: StoreTimings, isControl: Bool,
-        time: any TimeSource, logger: Logger
-    ) {
+    init(path: String, cluster: ClusterPath, owner: String, isControl: Bool, time: any TimeSource, logger: Logger) {
         self.path = path
         self.cluster = cluster
         // Unique for each process, so that no session is taken for another process's.
@@ -43,7 +40,6 @@ actor EmbeddedBackend: KeyBackend {
         self.isControl = isControl
         self.time = time
         self.logger = logger
-        session = KeySession(timings)
         boot = (try? FileReading.text("/proc/sys/kernel/random/boot_id")) ?? "unknown"
         // A reader that sleeps loses the oldest news; any later one makes it read everything anyway.
         (changes, news) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
@@ -61,10 +57,8 @@ actor EmbeddedBackend: KeyBackend {
     }
 
     nonisolated func session(by deadline: Moment) async throws(StoreFailure) -> String {
-        try await onTime(deadline) { me throws(StoreFailure) in
-            try me.transaction(deadline) { db throws(SQLiteError) in
-                String(try me.livingSession(db, isForced: false))
-            }
+        try await transacting(deadline) { me, db throws(SQLiteError) in
+            String(try me.livingSession(db, isForced: false))
         }
     }
 
@@ -111,21 +105,13 @@ actor EmbeddedBackend: KeyBackend {
     private nonisolated func leading(
         _ name: String, _ claim: LeaderClaim, by deadline: Moment
     ) async -> LeaderKeyAnswer {
-        do throws(StoreFailure) {
-            return try await onTime(deadline) { me throws(StoreFailure) in
-                try me.transaction(deadline) { db throws(SQLiteError) in
-                    let holder = try me.current(ClusterKey.leader, db)
-                    if let holder, holder.value != name, !holder.value.isEmpty {
-                        return .lostTo(MemberName(holder.value))
-                    }
-                    if claim == .renewal, holder?.value.isEmpty != false { return .lostTo(nil) }
-                    let session = try me.livingSession(db, isForced: true)
-                    if holder?.session != String(session) { _ = try me.store(ClusterKey.leader, name, session, db) }
-                    return .held(for: me.session.validity)
-                }
-            }
-        } catch {
-            return .unknown(error)
+        await claiming(deadline) { me, db throws(SQLiteError) in
+            let holder = try me.current(ClusterKey.leader, db)
+            if let holder, holder.value != name, !holder.value.isEmpty { return .lostTo(MemberName(holder.value)) }
+            if claim == .renewal, holder?.value.isEmpty != false { return .lostTo(nil) }
+            let session = try me.livingSession(db, isForced: true)
+            if holder?.session != String(session) { _ = try me.store(ClusterKey.leader, name, session, db) }
+            return .held(for: me.session.validity)
         }
     }
 
@@ -133,18 +119,12 @@ actor EmbeddedBackend: KeyBackend {
         _ name: String, from _: String?, writing key: String, _ value: String, ifVersion version: KeyVersion,
         by deadline: Moment
     ) async -> LeaderKeyAnswer {
-        do throws(StoreFailure) {
-            return try await onTime(deadline) { me throws(StoreFailure) in
-                try me.transaction(deadline) { db throws(SQLiteError) in
-                    guard try me.holds(.version(version), key, db) else { return .lostTo(nil) }
-                    let session = try me.livingSession(db, isForced: true)
-                    _ = try me.store(ClusterKey.leader, name, session, db)
-                    _ = try me.store(key, value, nil, db)
-                    return .held(for: me.session.validity)
-                }
-            }
-        } catch {
-            return .unknown(error)
+        await claiming(deadline) { me, db throws(SQLiteError) in
+            guard try me.holds(.version(version), key, db) else { return .lostTo(nil) }
+            let session = try me.livingSession(db, isForced: true)
+            _ = try me.store(ClusterKey.leader, name, session, db)
+            _ = try me.store(key, value, nil, db)
+            return .held(for: me.session.validity)
         }
     }
 
@@ -194,16 +174,24 @@ actor EmbeddedBackend: KeyBackend {
         do throws(StoreFailure) { return .success(try work(self)) } catch { return .failure(error) }
     }
 
-    private nonisolated func writing(
-        _ deadline: Moment,
-        _ work: @escaping @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> WriteOutcome
-    ) async -> WriteOutcome {
-        do throws(StoreFailure) {
-            return try await onTime(deadline) { me throws(StoreFailure) in
-                try me.transaction(deadline) { db throws(SQLiteError) in try work(me, db) }
-            }
-        } catch {
-            return .unknown(error)
+    private typealias Work<Value> = @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> Value
+
+    /// Runs `work` on the thread, in one transaction.
+    private nonisolated func transacting<Value: Sendable>(
+        _ deadline: Moment, _ work: @escaping Work<Value>
+    ) async throws(StoreFailure) -> Value {
+        try await onTime(deadline) { me throws(StoreFailure) in
+            try me.transaction(deadline) { db throws(SQLiteError) in try work(me, db) }
         }
+    }
+
+    private nonisolated func writing(_ deadline: Moment, _ work: @escaping Work<WriteOutcome>) async -> WriteOutcome {
+        do throws(StoreFailure) { return try await transacting(deadline, work) } catch { return .unknown(error) }
+    }
+
+    private nonisolated func claiming(
+        _ deadline: Moment, _ work: @escaping Work<LeaderKeyAnswer>
+    ) async -> LeaderKeyAnswer {
+        do throws(StoreFailure) { return try await transacting(deadline, work) } catch { return .unknown(error) }
     }
 }

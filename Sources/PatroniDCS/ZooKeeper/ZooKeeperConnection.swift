@@ -4,7 +4,6 @@ import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
-import Synchronization
 
 /// A session by which the servers know us; another connection can continue it.
 struct ZooKeeperSession: Sendable, Hashable {

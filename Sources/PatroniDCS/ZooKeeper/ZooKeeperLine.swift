@@ -105,7 +105,7 @@ final class ZooKeeperLine: Sendable {
                 state.questions[0].missing -= 1
                 return state.questions[0].missing == 0 ? state.questions.removeFirst() : nil
             }
-            answered?.asker.resume(returning: .success(answered?.answers ?? []))
+            if let answered { answered.asker.resume(returning: .success(answered.answers)) }
         }
     }
 

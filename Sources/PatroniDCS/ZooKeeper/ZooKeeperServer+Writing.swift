@@ -18,7 +18,7 @@ extension ZooKeeperServer {
                 write.operations == [.deleteAll]
                 ? try await lookBelow(folder, isUrgent, deadline) : try await look(at: write, isUrgent, deadline)
             let found = seen.nodes[path(write.key)].flatMap(FoundKey.init)
-            guard write.condition.holds(found) else { return .refused(found, wasRepeated: wasRepeated) }
+            guard write.condition.holds(for: found?.stored) else { return .refused(found, wasRepeated: wasRepeated) }
             let changes = changes(write, seen)
             if changes.isEmpty { return .done(revision: seen.revision, hasChanged: false) }
             if seen.nodes[folder] == nil {
@@ -151,8 +151,8 @@ enum MemberNews {
     private static let names = ["state", "tags", "version", "checkpoint_after_promote"]
 
     static func isNews(_ key: String, _ before: String, _ after: String) -> Bool {
-        guard key.hasPrefix(ClusterKey.members), let before = try? JSON.parse(Array(before.utf8)),
-            let after = try? JSON.parse(Array(after.utf8))
+        guard key.hasPrefix(ClusterKey.members), let before = try? JSON.parse(before),
+            let after = try? JSON.parse(after)
         else { return false }
         return names.contains { before[$0] != after[$0] }
     }
@@ -163,16 +163,5 @@ extension KeyWrite {
     fileprivate var session: String? {
         for case .put(_, _, let session?) in operations { return session }
         return nil
-    }
-}
-
-extension WriteCondition {
-    fileprivate func holds(_ found: FoundKey?) -> Bool {
-        switch self {
-        case .always: true
-        case .absent: found == nil
-        case .version(let version): found?.stored.version == version
-        case .value(let value): found?.stored.value == value
-        }
     }
 }

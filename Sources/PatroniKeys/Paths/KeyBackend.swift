@@ -11,6 +11,16 @@ package enum WriteCondition: Sendable, Hashable {
     /// Only if the key still has this version.
     case version(KeyVersion)
     case value(String)
+
+    /// For stores that compare by themselves. `stored` is nil when the key does not exist.
+    package func holds(for stored: StoredKey?) -> Bool {
+        switch self {
+        case .always: true
+        case .absent: stored == nil
+        case .version(let version): stored?.version == version
+        case .value(let value): stored?.value == value
+        }
+    }
 }
 
 /// The primitive operations of one store. Keys are named relative to the cluster's path (``ClusterKey``).
