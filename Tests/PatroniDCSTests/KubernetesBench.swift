@@ -52,7 +52,7 @@ final class KubernetesBench: Sendable {
             address = made.service
         }
         relay = try Relay(to: address.host, address.port)
-        let access = try Kubeconfig.access(Array(text.utf8), file: "kubeconfig", context: "")
+        let access = try Kubeconfig.access([("kubeconfig", Array(text.utf8))], context: "")
         admin = try KubernetesGateway(
             access: access, bypasses: false, retriable: [500, 503, 504], seed: 0, time: SystemTime(), logger: logger)
         try writeKubeconfig("administrator", text, address)

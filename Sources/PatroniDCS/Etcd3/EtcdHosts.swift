@@ -25,7 +25,7 @@ struct EtcdHosts: Sendable {
         self.discovery = discovery
         usesFixedList = settings.usesFixedList
         let scheme = settings.usesTLS ? "https" : "http"
-        configured = settings.endpoints.map { "\(scheme)://\(Endpoint(host: $0.host, port: $0.port))" }.unique
+        configured = settings.endpoints.map { "\(scheme)://\($0)" }.unique
         list = configured
         self.number = number
         current = ""
@@ -127,12 +127,5 @@ extension EtcdClient {
     func learnMembers() {
         guard hosts.beginsAnnouncement(at: time.now) else { return }
         Task { hosts.learn(EtcdHosts.clientAddresses(await members(by: time.now + .seconds(3)))) }
-    }
-}
-
-extension Array where Element: Hashable {
-    fileprivate var unique: [Element] {
-        var seen: Set<Element> = []
-        return filter { seen.insert($0).inserted }
     }
 }

@@ -30,7 +30,6 @@ struct EndpointSubsets: Sendable {
             let addresses = subset["addresses"]?.array, addresses.count == 1, addresses[0]["ip"]?.string == ip,
             let found = subset["ports"]?.array, found.count == ports.count
         else { return false }
-        if ports.count == 1 { return Self.isSame(found[0], ports[0]) }
         return ports.allSatisfy { port in found.contains { Self.isSame($0, port) } }
     }
 

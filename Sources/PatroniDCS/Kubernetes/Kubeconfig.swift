@@ -12,12 +12,6 @@ enum Kubeconfig {
         return named.isEmpty ? [(environment["HOME"] ?? "/root") + "/.kube/config"] : named
     }
 
-    static func access(
-        _ bytes: [UInt8], file: String, context wanted: String
-    ) throws(StoreFailure) -> KubernetesAccess {
-        try access([(file, bytes)], context: wanted)
-    }
-
     /// The access that `context` names; when no file has that context, the first current one.
     static func access(
         _ files: [(path: String, bytes: [UInt8])], context wanted: String
@@ -93,8 +87,7 @@ enum Kubeconfig {
     private static func server(
         _ text: String, _ cluster: JSON, _ file: String
     ) throws(StoreFailure) -> KubernetesServer {
-        var url = Substring(text)
-        while url.hasSuffix("/") { url.removeLast() }
+        let url = text.dropLast { $0 == "/" }
         guard let name = cluster["tls-server-name"]?.string, !name.isEmpty else {
             return KubernetesServer(url: String(url))
         }

@@ -36,7 +36,7 @@ struct KubernetesAnswer: Sendable {
 extension KubernetesAnswer {
     /// `retriable` are the statuses worth another try; so is every answer that says when to come back.
     init(_ answer: HTTPAnswer, from server: KubernetesServer, retriable: Set<Int>) throws(RequestFailure) {
-        let json = try? JSON.parse(answer.body)
+        let json = answer.json
         self.init(status: answer.status, json: json ?? .null)
         if isDone {
             if json != nil { return }

@@ -20,7 +20,7 @@ struct KubernetesCache: Sendable {
     /// True when the object was news.
     @discardableResult
     mutating func set(_ object: KubernetesObject) -> Bool {
-        if let known = objects[object.name], !known.isOlder(than: object) { return false }
+        if let known = objects[object.name], !known.isOlder(than: object.version) { return false }
         if let end = removed[object.name] {
             if object.isOlder(than: end) { return false }
             removed[object.name] = nil

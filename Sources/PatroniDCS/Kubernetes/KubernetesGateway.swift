@@ -35,7 +35,7 @@ actor KubernetesGateway: StoreGateway {
     /// When each server last answered anything.
     private var answeredAt: [KubernetesServer: Moment] = [:]
     private var token: (text: String, readAt: Moment)?
-    var isRefreshing = false
+    private var isRefreshing = false
     private var isClosed = false
 
     init(
@@ -205,12 +205,14 @@ actor KubernetesGateway: StoreGateway {
 
     /// False when this server gave no list.
     private func look(at server: KubernetesServer, by deadline: Moment) async -> Bool {
+        func listing(_ source: KubernetesResource) -> KubernetesCall {
+            KubernetesCall(path: source.path("default", "kubernetes"))
+        }
         do throws(RequestFailure) {
-            var answer = try await attempt(KubernetesCall(path: servers.source.path), at: server, by: deadline)
-            if servers.source == .endpointSlice, [.absent, .forbidden].contains(answer.refusal) {
+            var answer = try await attempt(listing(servers.source), at: server, by: deadline)
+            if servers.source == .endpointslices, [.absent, .forbidden].contains(answer.refusal) {
                 // Older servers have no slices, older roles name only the endpoints.
-                let path = KubernetesServers.Source.endpoints.path
-                answer = try await attempt(KubernetesCall(path: path), at: server, by: deadline)
+                answer = try await attempt(listing(.endpoints), at: server, by: deadline)
                 if answer.isDone { servers.fallBack() }
             }
             if answer.isDone {

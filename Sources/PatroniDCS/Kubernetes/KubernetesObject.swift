@@ -53,14 +53,13 @@ struct KubernetesObject: Sendable, Hashable {
     }
 
     /// Compares numbers: the API calls versions opaque, but every API server makes them numeric (DCS-160).
-    func isOlder(than other: KubernetesObject) -> Bool { isOlder(than: other.version) }
-
     func isOlder(than other: KeyVersion) -> Bool {
         guard let mine = version.number, let theirs = other.number else { return version != other }
         return mine < theirs
     }
 
-    private static func texts(_ json: JSON?) -> [String: String] {
+    /// The entries of a JSON object whose values are strings.
+    static func texts(_ json: JSON?) -> [String: String] {
         var texts: [String: String] = [:]
         for (name, value) in json?.object?.pairs ?? [] { texts[name] = value.string }
         return texts

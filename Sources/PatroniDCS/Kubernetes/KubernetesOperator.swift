@@ -45,10 +45,9 @@ package actor KubernetesOperator {
     package func services() async throws(StoreFailure) -> [SelectingService] {
         let scope = names.labels.first { $0.name == settings.scopeLabel }
         return try await list(.services, selector: nil).compactMap { service in
-            guard let name = service["metadata"]?["name"]?.string, let table = service["spec"]?["selector"]?.object
+            let selector = KubernetesObject.texts(service["spec"]?["selector"])
+            guard let name = service["metadata"]?["name"]?.string, let scope, selector[scope.name] == scope.value
             else { return nil }
-            let selector = table.pairs.reduce(into: [String: String]()) { $0[$1.key] = $1.value.string }
-            guard let scope, selector[scope.name] == scope.value else { return nil }
             return SelectingService(name: name, selector: selector)
         }
     }

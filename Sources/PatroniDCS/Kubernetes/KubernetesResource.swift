@@ -11,16 +11,18 @@ enum KubernetesResource: String, Sendable, Hashable {
     case leases
     case endpointslices
 
-    private var prefix: String {
+    /// The API group, as rules of roles name it; empty for the core group.
+    var group: String {
         switch self {
-        case .pods, .configmaps, .endpoints, .services: "/api/v1"
-        case .leases: "/apis/coordination.k8s.io/v1"
-        case .endpointslices: "/apis/discovery.k8s.io/v1"
+        case .pods, .configmaps, .endpoints, .services: ""
+        case .leases: "coordination.k8s.io"
+        case .endpointslices: "discovery.k8s.io"
         }
     }
 
     func path(_ namespace: String, _ name: String? = nil) -> String {
-        "\(prefix)/namespaces/\(namespace)/\(rawValue)" + (name.map { "/\($0)" } ?? "")
+        let prefix = group.isEmpty ? "/api/v1" : "/apis/\(group)/v1"
+        return "\(prefix)/namespaces/\(namespace)/\(rawValue)" + (name.map { "/\($0)" } ?? "")
     }
 }
 

@@ -44,10 +44,8 @@ package struct KubernetesRight: Sendable, Hashable {
         let names = KubernetesNames(cluster, settings: settings)
         var rights = rights(["list", "watch", "patch"], .pods, namespace)
         if settings.podIP == nil { rights += self.rights(["get"], .pods, namespace) }
-        var kept: [KubernetesResource] = [names.resource]
-        if names.lockResource != names.resource { kept.append(names.lockResource) }
-        if let older = settings.olderLock?.resource, !kept.contains(older) { kept.append(older) }
-        for resource in kept {
+        let kept = [names.resource, names.lockResource, settings.olderLock?.resource].compactMap { $0 }
+        for resource in kept.unique {
             rights += self.rights(["get", "list", "watch", "create", "patch"], resource, namespace)
             rights += self.rights(["deletecollection"], resource, namespace, .optional("patronictl remove"))
         }
@@ -78,9 +76,7 @@ package struct KubernetesRight: Sendable, Hashable {
 
     /// A Role and its binding in each namespace, as YAML, for `account`.
     package static func manifest(granting rights: [KubernetesRight], to account: KubernetesAccount) -> String {
-        var namespaces: [String] = []
-        for right in rights where !namespaces.contains(right.namespace) { namespaces.append(right.namespace) }
-        return namespaces.map { namespace in
+        rights.map(\.namespace).unique.map { namespace in
             let here = rights.filter { $0.namespace == namespace }
             return role(here, namespace, account)
         }.joined(separator: "---\n")
@@ -133,12 +129,9 @@ package struct KubernetesRight: Sendable, Hashable {
 package struct KubernetesAccount: Sendable, Hashable {
     package var namespace: String
     package var name: String
+}
 
-    package init(namespace: String, name: String) {
-        self.namespace = namespace
-        self.name = name
-    }
-
+extension KubernetesAccount {
     /// Reads a service account's token, a JWT whose subject is `system:serviceaccount:NAMESPACE:NAME`.
     init?(token: String) {
         let parts = token.split(separator: ".")
@@ -150,16 +143,5 @@ package struct KubernetesAccount: Sendable, Hashable {
         let words = subject.split(separator: ":")
         guard words.count == 4, words[0] == "system", words[1] == "serviceaccount" else { return nil }
         self.init(namespace: String(words[2]), name: String(words[3]))
-    }
-}
-
-extension KubernetesResource {
-    /// The API group, as rules of roles name it.
-    var group: String {
-        switch self {
-        case .pods, .configmaps, .endpoints, .services: ""
-        case .leases: "coordination.k8s.io"
-        case .endpointslices: "discovery.k8s.io"
-        }
     }
 }

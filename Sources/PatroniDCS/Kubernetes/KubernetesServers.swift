@@ -9,8 +9,8 @@ struct KubernetesServers: Sendable, Hashable {
     private(set) var list: [KubernetesServer]
     private(set) var current: KubernetesServer
     private(set) var bypass: Bypass
-    /// The address of the servers' list that works: API servers before 1.21 have no EndpointSlices.
-    private(set) var source = Source.endpointSlice
+    /// The kind of object that lists the servers: API servers before 1.21 have no EndpointSlices.
+    private(set) var source = KubernetesResource.endpointslices
 
     enum Bypass: Sendable, Hashable {
         case off
@@ -18,16 +18,6 @@ struct KubernetesServers: Sendable, Hashable {
         case on(since: Moment?)
         /// We have no right to read the list. It is asked for again later, because rights can be given while we run.
         case refused(until: Moment)
-    }
-
-    enum Source: Sendable, Hashable {
-        case endpointSlice
-        case endpoints
-
-        var path: String {
-            let resource: KubernetesResource = self == .endpointSlice ? .endpointslices : .endpoints
-            return resource.path("default", "kubernetes")
-        }
     }
 
     /// How long to wait after a refusal before the list is asked for again.

@@ -46,14 +46,9 @@ extension KubernetesStore {
 
     func readFromServer(_ resources: [KubernetesResource], by deadline: Moment) async throws(StoreFailure) {
         let questions = resources.map { resource in
-            Task { () -> StoreFailure? in
-                do throws(StoreFailure) {
-                    try await self.list(resource, by: deadline)
-                    return nil
-                } catch { return error }
-            }
+            Task { await Result.of { () async throws(StoreFailure) in try await self.list(resource, by: deadline) } }
         }
-        for question in questions { if let failure = await question.value { throw failure } }
+        for question in questions { try await question.value.get() }
     }
 
     /// Reads all objects of a kind, and updates the copy with them.

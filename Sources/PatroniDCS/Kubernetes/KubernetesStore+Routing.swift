@@ -71,8 +71,8 @@ struct LeaderSlice: Sendable {
 extension KubernetesStore {
     private var ownAddresses: [String] {
         if let ip = settings.podIP { return [ip] }
-        let pod = cached(.pods, member.text)
-        return pod?.podIPs.isEmpty == false ? pod?.podIPs ?? [] : [pod?.podIP].compactMap { $0 }
+        guard let pod = cached(.pods, member.text) else { return [] }
+        return pod.podIPs.isEmpty ? [pod.podIP].compactMap { $0 } : pod.podIPs
     }
 
     /// Runs beside the turn: the lock decides which member leads, and must not wait for this.

@@ -95,11 +95,8 @@ actor KubernetesStore: ConfigurationStore {
 
     /// The kinds of object that a turn reads.
     var watched: [KubernetesResource] {
-        var resources: [KubernetesResource] = [.pods, names.resource]
-        for other in [names.lockResource, names.olderLock?.resource].compactMap({ $0 }) {
-            if !resources.contains(other) { resources.append(other) }
-        }
-        return resources
+        let resources: [KubernetesResource?] = [.pods, names.resource, names.lockResource, names.olderLock?.resource]
+        return resources.compactMap { $0 }.unique
     }
 
     func cached(_ resource: KubernetesResource, _ name: String) -> KubernetesObject? { caches[resource]?[name] }

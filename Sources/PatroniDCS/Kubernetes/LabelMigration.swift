@@ -7,11 +7,6 @@ import PatroniCore
 package struct SelectingService: Sendable, Hashable {
     package var name: String
     package var selector: [String: String]
-
-    package init(name: String, selector: [String: String]) {
-        self.name = name
-        self.selector = selector
-    }
 }
 
 /// The change of labels, in the two steps that an operator starts. While a Service selects by the temporary label, whose
