@@ -16,7 +16,6 @@ package struct OtherPlaces: Sendable {
     private let configuration: AgentConfiguration
     private let environment: [String: String]
     private let time: any TimeSource
-    private let logger: Logger
 
     package init(
         _ configuration: AgentConfiguration, time: any TimeSource = SystemTime(),
@@ -25,7 +24,6 @@ package struct OtherPlaces: Sendable {
         self.configuration = configuration
         self.environment = environment
         self.time = time
-        logger = .silent
     }
 
     /// The place that the configuration names, for messages.
@@ -67,7 +65,7 @@ package struct OtherPlaces: Sendable {
     private func read(_ place: AgentConfiguration) async -> OtherPlace.Finding {
         do throws(StoreFailure) {
             let store = try StoreFactory.make(
-                configuration: place, isControl: true, time: time, logger: logger, environment: environment)
+                configuration: place, isControl: true, time: time, logger: .silent, environment: environment)
             let answer = await Result.of { () async throws(StoreFailure) in
                 try await store.readNewest(by: time.now + Self.patience)
             }
@@ -79,7 +77,7 @@ package struct OtherPlaces: Sendable {
     private func groups(_ place: AgentConfiguration, _ kind: OtherPlace.Kind?) async -> [OtherPlace] {
         do throws(StoreFailure) {
             let store = try StoreFactory.groups(
-                configuration: place, time: time, logger: logger, environment: environment)
+                configuration: place, time: time, logger: .silent, environment: environment)
             let answer = await Result.of { () async throws(StoreFailure) in
                 try await store.readGroups(by: time.now + Self.patience)
             }

@@ -89,13 +89,12 @@ package enum StoreProbe {
         return .known(missing: missing, of: needed, account: account)
     }
 
-    static func difference(
-        _ url: String, tls: ClientTLSSettings, headers: [(name: String, value: String)] = [], time: any TimeSource,
-        by deadline: Moment
+    private static func difference(
+        _ url: String, tls: ClientTLSSettings, time: any TimeSource, by deadline: Moment
     ) async -> Duration? {
         guard let transport = try? HTTPTransport(tls: tls, time: time) else { return nil }
         let end = min(deadline, time.now + .seconds(3))
-        guard let answer = try? await transport.send(HTTPRequest(.get, url, headers: headers), by: end),
+        guard let answer = try? await transport.send(HTTPRequest(.get, url), by: end),
             let theirs = answer.header("Date").flatMap(WallTime.init(httpDate:))
         else { return nil }
         // The date has whole seconds only, so half a second is added: the mean of what was cut off.

@@ -33,7 +33,7 @@ import Testing
         let full = "/service/batman/leader"
         let key = Base64.encode(full)
         let text = EtcdRequest.transaction(
-            if: EtcdRequest.isAbsent(full),
+            if: EtcdRequest.compare(full, .absent),
             then: [["request_put": .object(EtcdRequest.put(full, "m1", lease: "77"))]],
             otherwise: ["request_range": .object(EtcdRequest.key(full))]
         ).text()
@@ -42,9 +42,9 @@ import Testing
                 == #"{"compare":[{"key":"\#(key)","target":"CREATE","create_revision":"0"}],"#
                 + #""success":[{"request_put":{"key":"\#(key)","value":"bTE=","lease":"77"}}],"#
                 + #""failure":[{"request_range":{"key":"\#(key)"}}]}"#)
-        #expect(EtcdRequest.hasVersion(full, KeyVersion(5))["mod_revision"] == "5")
-        #expect(EtcdRequest.hasVersion(full, KeyVersion(5))["target"] == "MOD")
-        #expect(EtcdRequest.hasValue(full, "m1")["target"] == "VALUE")
+        #expect(EtcdRequest.compare(full, .version(KeyVersion(5)))?["mod_revision"] == "5")
+        #expect(EtcdRequest.compare(full, .version(KeyVersion(5)))?["target"] == "MOD")
+        #expect(EtcdRequest.compare(full, .value("m1"))?["target"] == "VALUE")
     }
 
     @Test func zerosThatEtcdLeavesOutAreRead() throws {

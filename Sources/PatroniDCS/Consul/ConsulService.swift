@@ -145,7 +145,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
         isRegistered = true
         name = Self.name(for: scope)
         self.endpoint = endpoint
-        let word = role.rawValue.map { $0 == "_" ? "-" : String($0) }.joined()
+        let word = role.rawValue.replacing("_", with: "-")
         // Clients from before Patroni 4 find the primary by the tag `master`.
         tags = settings.serviceTags + [word] + (word == "primary" ? ["master"] : [])
         check = [

@@ -7,7 +7,6 @@ import PatroniHTTP
 import PatroniPlatform
 
 struct Etcd2Answer: Sendable {
-    var status: Int
     var json: JSON
     /// The store's index when the server answered.
     var index: Int64
@@ -79,7 +78,7 @@ actor Etcd2Gateway: EtcdClient {
         }
         let json = answer.json ?? .null
         let index = answer.header("X-Etcd-Index").flatMap { Int64($0) } ?? json["index"]?.int ?? 0
-        let result = Etcd2Answer(status: answer.status, json: json, index: index)
+        let result = Etcd2Answer(json: json, index: index)
         let told = "etcd \(host): status \(answer.status) \(answer.text.prefix(100).split(separator: "\n").first ?? "")"
         switch (answer.status, result.code) {
         case (200...201, _), (_, 100?), (_, 101?), (_, 105?), (_, 401?): return result
@@ -97,15 +96,15 @@ actor Etcd2Gateway: EtcdClient {
 
     private func request(_ call: Etcd2Call, _ host: String) -> HTTPRequest {
         let fields = call.fields.map { "\($0.name)=\($0.value.urlEscaped())" }.joined(separator: "&")
-        var headers = [(name: "User-Agent", value: StoreFactory.userAgent)]
-        if let login = settings.credentials {
-            headers.append(("Authorization", "Basic " + Base64.encode("\(login.username):\(login.password)")))
-        }
-        let url = "\(host)/v2/\(call.path)"
+        var request = HTTPRequest(
+            call.method, "\(host)/v2/\(call.path)", headers: [("User-Agent", StoreFactory.userAgent)])
+        if let login = settings.credentials { request.authorize(username: login.username, password: login.password) }
         if call.method == .put {
-            headers.append(("Content-Type", "application/x-www-form-urlencoded"))
-            return HTTPRequest(.put, url, headers: headers, body: Array(fields.utf8))
+            request.headers.append(("Content-Type", "application/x-www-form-urlencoded"))
+            request.body = Array(fields.utf8)
+        } else if !fields.isEmpty {
+            request.url += "?\(fields)"
         }
-        return HTTPRequest(call.method, fields.isEmpty ? url : "\(url)?\(fields)", headers: headers)
+        return request
     }
 }

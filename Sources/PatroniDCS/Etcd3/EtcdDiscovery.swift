@@ -56,7 +56,7 @@ struct EtcdDiscovery: Sendable {
         for peer in peers where addresses.isEmpty {
             let answer = try? await http.send(
                 HTTPRequest(.get, "\(peer)/members"), by: min(deadline, time.now + .seconds(2)))
-            addresses = EtcdHosts.clientAddresses(answer.flatMap { try? JSON.parse($0.body) })
+            addresses = EtcdHosts.clientAddresses(answer?.json)
         }
         await http.shutdown()
         return addresses

@@ -47,32 +47,19 @@ enum EtcdRequest {
 
     /// What has to hold for a transaction's operations.
     static func compare(_ path: String, _ condition: WriteCondition) -> JSONObject? {
+        var compare = key(path)
         switch condition {
-        case .always: nil
-        case .absent: isAbsent(path)
-        case .version(let version): hasVersion(path, version)
-        case .value(let value): hasValue(path, value)
+        case .always: return nil
+        case .absent:
+            compare["target"] = "CREATE"
+            compare["create_revision"] = "0"
+        case .version(let version):
+            compare["target"] = "MOD"
+            compare["mod_revision"] = .string(version.text)
+        case .value(let value):
+            compare["target"] = "VALUE"
+            compare["value"] = .string(Base64.encode(value))
         }
-    }
-
-    static func isAbsent(_ path: String) -> JSONObject {
-        var compare = key(path)
-        compare["target"] = "CREATE"
-        compare["create_revision"] = "0"
-        return compare
-    }
-
-    static func hasVersion(_ path: String, _ version: KeyVersion) -> JSONObject {
-        var compare = key(path)
-        compare["target"] = "MOD"
-        compare["mod_revision"] = .string(version.text)
-        return compare
-    }
-
-    static func hasValue(_ path: String, _ value: String) -> JSONObject {
-        var compare = key(path)
-        compare["target"] = "VALUE"
-        compare["value"] = .string(Base64.encode(value))
         return compare
     }
 

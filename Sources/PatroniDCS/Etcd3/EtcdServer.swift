@@ -141,7 +141,6 @@ struct EtcdServer: KeyServer {
     }
 
     private func forgetToken() {
-        let gateway = gateway
         Task { await gateway.forgetToken() }
     }
 
