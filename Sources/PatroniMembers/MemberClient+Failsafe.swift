@@ -11,23 +11,18 @@ extension MemberClient {
     package func failsafe(
         _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
-        await withTaskGroup(of: FailsafeReply.self) { group in
-            for (name, address) in circle {
-                group.addTask {
-                    FailsafeReply(name: name, answer: await self.agreement(of: name, address, notice, by: deadline))
-                }
-            }
-            var replies: [FailsafeReply] = []
-            for await reply in group { replies.append(reply) }
-            return replies.sorted { $0.name < $1.name }
+        let members = circle.map { name, address in
+            var member = Member(name: name)
+            member.apiURL = address
+            return member
         }
+        let answers = await members.askAll { await self.agreement(of: $0, notice, by: deadline) }
+        return answers.map { FailsafeReply(name: $0.key, answer: $0.value) }.sorted { $0.name < $1.name }
     }
 
     private func agreement(
-        of name: MemberName, _ address: String, _ notice: FailsafeNotice, by deadline: Moment
+        of member: Member, _ notice: FailsafeNotice, by deadline: Moment
     ) async -> FailsafeReply.Answer {
-        var member = Member(name: name)
-        member.apiURL = address
         var why = "no time left to ask"
         while time.now < deadline, !Task.isCancelled {
             // A lost request must not use up all the time, so each attempt gets half of what is left, but at least a

@@ -22,23 +22,11 @@ extension MemberClient {
 
     package func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {
         let body: JSONObject = ["name": .string(leader.text), "leaves": true]
-        await withTaskGroup(of: Void.self) { group in
-            for member in members {
-                group.addTask { _ = try? await self.send(.post, to: member, "heartbeat", body: body, by: deadline) }
-            }
-        }
+        _ = await members.askAll { try? await self.send(.post, to: $0, "heartbeat", body: body, by: deadline) }
     }
 
     package func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
-        await withTaskGroup(of: MemberName?.self) { group in
-            for member in members {
-                group.addTask {
-                    let answer = try? await self.send(.get, to: member, "heartbeat", by: deadline)
-                    let page = answer.flatMap { try? JSON.parse($0.body) }
-                    return page?["hears"]?.string == leader.text ? member.name : nil
-                }
-            }
-            return await group.reduce(into: []) { found, name in if let name { found.append(name) } }.sorted()
-        }
+        let pages = await members.askAll { await self.page("heartbeat", of: $0, by: deadline) }
+        return pages.filter { $0.value?["hears"]?.string == leader.text }.keys.sorted()
     }
 }

@@ -46,7 +46,7 @@ package final class MemberClient: Peers {
     private func answer(of member: Member, by deadline: Moment) async -> PeerAnswer? {
         guard let url = member.apiURL,
             let answer = try? await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20),
-            let page = try? JSON.parse(answer.body),
+            let page = answer.json,
             // A member that reports no WAL positions can't be judged, so it counts as silent, as for Patroni.
             page["xlog"]?.object != nil || page["wal"]?.object != nil
         else { return nil }
@@ -68,8 +68,7 @@ package final class MemberClient: Peers {
     }
 
     package func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? {
-        guard let answer = try? await send(.get, to: member, path, by: deadline) else { return nil }
-        return try? JSON.parse(answer.body)
+        try? await send(.get, to: member, path, by: deadline).json
     }
 
     /// Whether an agent answers at this member's address. Asked before this agent takes the same name (DCS-058).
@@ -88,7 +87,7 @@ package final class MemberClient: Peers {
 
     private func request(_ method: HTTPRequest.Method, _ url: String) -> HTTPRequest {
         var request = HTTPRequest(method, url)
-        // This header asks for an answer that is not from memory: WAL positions are compared before a promotion.
+        // This user agent asks a member for a fresh status, not a cached one: WAL positions are compared before a promotion.
         request.headers.append(("User-Agent", "Patroni/\(PatroniVersion.text)"))
         if let credentials = credentials.withLock({ $0 }) {
             request.authorize(username: credentials.username, password: credentials.password)
