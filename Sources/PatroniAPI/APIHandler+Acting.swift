@@ -130,7 +130,7 @@ extension APIHandler {
             case .notDone(let reason): return .text(503, reason)
             }
         } catch {
-            return .text(error.status, error.text)
+            return error.response
         }
     }
 

@@ -46,9 +46,7 @@ extension APIHandler {
         let etcd = await EtcdReport.read(scope: status.current.scope, by: status.current.name, time: time)
         let page = WhyPage(snapshot: status.current, log: await backend.flightLog(), now: time.wallTime, etcd: etcd)
         guard request.wantsText else { return .json(200, .object(page.json)) }
-        return ServerResponse(
-            status: 200, contentType: "text/plain; charset=utf-8",
-            body: Array(page.text(zone: LocalTimeZone.offset).utf8))
+        return .page(200, "text/plain; charset=utf-8", Array(page.text(zone: LocalTimeZone.offset).utf8))
     }
 
     func tryWriting(_ request: ServerRequest) async -> ServerResponse {
@@ -59,7 +57,7 @@ extension APIHandler {
     }
 
     func heardLeader(_ request: ServerRequest) async -> ServerResponse {
-        .json(200, ["hears": await backend.heardLeader().map { .string($0.text) } ?? .null])
+        .json(200, ["hears": JSON(await backend.heardLeader()?.text)])
     }
 
     /// `GET /setting?name=work_mem`: a setting's value and where it comes from.

@@ -40,11 +40,9 @@ struct RestartBody: Sendable, Hashable {
     /// `15.4` → 150004, `9.6.3` → 90603.
     private static func version(_ value: JSON) throws(Rejection) -> Int {
         guard let text = value.string else { throw Rejection(400, "Invalid PostgreSQL version: \(value.text())") }
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false).map { Int($0) }
-        if parts.contains(where: { $0.map { !(0..<1000).contains($0) } ?? true }) {
-            throw Rejection(400, "Invalid PostgreSQL version: \(text)")
-        }
-        let numbers = parts.compactMap { $0 }
+        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { Int($0) }.filter { (0..<1000).contains($0) }
+        guard numbers.count == parts.count else { throw Rejection(400, "Invalid PostgreSQL version: \(text)") }
         switch numbers.count {
         case 2 where numbers[0] >= 10: return numbers[0] * 10000 + numbers[1]
         case 3: return numbers[0] * 10000 + numbers[1] * 100 + numbers[2]

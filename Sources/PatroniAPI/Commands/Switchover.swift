@@ -25,8 +25,7 @@ struct SwitchoverRequest: Sendable, Hashable {
     /// Checks a body in Patroni's order, so that of several mistakes the same one is reported.
     init(_ action: Action, body: JSONObject, isPaused: Bool, now: WallTime) throws(Rejection) {
         leader = Self.name(body, "leader")
-        candidate = Self.name(body, "candidate")
-        if candidate == nil { candidate = Self.name(body, "member") }
+        candidate = Self.name(body, "candidate") ?? Self.name(body, "member")
         if action == .failover, candidate == nil {
             throw Rejection(400, "Failover could be performed only to a specific candidate")
         }
@@ -50,35 +49,6 @@ struct SwitchoverRequest: Sendable, Hashable {
     private static func name(_ body: JSONObject, _ key: String) -> MemberName? {
         guard let value = body[key], !value.isFalsy else { return nil }
         return MemberName(value.string ?? value.text())
-    }
-}
-
-/// Members that could take over, judged by the store alone; or why there is none (API-148 to API-152).
-enum SwitchoverCandidates {
-    static func find(
-        _ request: SwitchoverRequest, _ cluster: Cluster, _ settings: ClusterSettings
-    ) throws(Rejection) -> [Member] {
-        if let leader = request.leader, cluster.leader?.name != leader {
-            throw Rejection(412, "leader name does not match")
-        }
-        let needsSyncStandby = settings.isSynchronous && settings.synchronousMode != .quorum
-        if let candidate = request.candidate {
-            if request.action == .switchover, needsSyncStandby, !cluster.sync.hasStandby(candidate) {
-                throw Rejection(
-                    412, "candidate name does not match with sync_standby", candidates: cluster.sync.standbys)
-            }
-            guard let member = cluster.member(candidate) else { throw Rejection(412, "candidate does not exists") }
-            return [member]
-        }
-        if needsSyncStandby {
-            let members = cluster.members.filter { cluster.sync.hasStandby($0.name) }
-            if !members.isEmpty { return members }
-            throw Rejection(412, "\(request.action.rawValue) is not possible: can not find sync_standby")
-        }
-        let members = cluster.members.filter { $0.name != cluster.leader?.name && $0.apiURL != nil }
-        if !members.isEmpty { return members }
-        throw Rejection(
-            412, "\(request.action.rawValue) is not possible: cluster does not have members except leader")
     }
 }
 
@@ -111,8 +81,33 @@ struct SwitchoverCommand: Sendable {
         }
     }
 
+    /// Members that could take over, judged by the store alone; or why there is none (API-148 to API-152).
+    private func candidates(for request: SwitchoverRequest) throws(Rejection) -> [Member] {
+        if let leader = request.leader, cluster.leader?.name != leader {
+            throw Rejection(412, "leader name does not match")
+        }
+        let needsSyncStandby = settings.isSynchronous && settings.synchronousMode != .quorum
+        if let candidate = request.candidate {
+            if request.action == .switchover, needsSyncStandby, !cluster.sync.hasStandby(candidate) {
+                throw Rejection(
+                    412, "candidate name does not match with sync_standby", candidates: cluster.sync.standbys)
+            }
+            guard let member = cluster.member(candidate) else { throw Rejection(412, "candidate does not exists") }
+            return [member]
+        }
+        if needsSyncStandby {
+            let members = cluster.members.filter { cluster.sync.hasStandby($0.name) }
+            if !members.isEmpty { return members }
+            throw Rejection(412, "\(request.action.rawValue) is not possible: can not find sync_standby")
+        }
+        let members = cluster.members.filter { $0.name != cluster.leader?.name && $0.apiURL != nil }
+        if !members.isEmpty { return members }
+        throw Rejection(
+            412, "\(request.action.rawValue) is not possible: cluster does not have members except leader")
+    }
+
     private func check(_ request: SwitchoverRequest) async throws(Rejection) {
-        let members = try SwitchoverCandidates.find(request, cluster, settings)
+        let members = try candidates(for: request)
         let peers = await backend.peerStatus(of: members)
         // Judged by the members' own status (API-153).
         let candidacy = Candidacy(nil, settings)

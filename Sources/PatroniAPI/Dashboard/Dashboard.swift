@@ -116,7 +116,7 @@ actor Dashboard {
         let picture = await fresh.picture(since: time.now - .seconds(1), patience: .milliseconds(500)).snapshot
         let log = await backend.flightLog()
         let etcd = await EtcdReport.read(scope: picture.scope, by: picture.name, time: time)
-        // What the dashboard itself has read may be from its last viewers' time.
+        // While the store is silent, the first viewer starts from the last cluster that the loop has read.
         if let cluster = picture.cluster ?? (lastCluster == nil ? picture.lastCluster : nil) {
             lastCluster = cluster
             missed.look(at: cluster, time.wallTime)

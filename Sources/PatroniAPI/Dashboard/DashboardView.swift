@@ -18,9 +18,9 @@ struct DashboardView {
 
     var fields: JSONObject {
         var why = WhyPage(snapshot: snapshot, log: log, now: wallTime, etcd: etcd).json
+        let status = JSON.object(StatusPage.json(snapshot, now: now))
         var answers = peers.answers
-        answers[snapshot.name] = MemberAnswer(
-            status: .page(.object(StatusPage.json(snapshot, now: now))), why: .object(why), writes: writes)
+        answers[snapshot.name] = MemberAnswer(status: .page(status), why: .object(why), writes: writes)
         let cluster = snapshot.cluster == nil ? cluster?.asTold(by: answers) : cluster
         let assessment = assessment(cluster, answers)
         // The time of the answer would make each event differ.
@@ -29,7 +29,7 @@ struct DashboardView {
         why["etcd"] = nil
         var out: JSONObject = [
             "member": .string(snapshot.name.text), "why": .object(why), "changes": .array(changes), "lease": lease,
-            "patroni": .object(StatusPage.json(snapshot, now: now)), "settings": .array(settings),
+            "patroni": status, "settings": .array(settings),
             "headline": .object(assessment.headline.json),
             "judged": .object(JSONObject(assessment.members.map { ($0.name.text, .object($0.json)) })),
             "history": cluster?.history?.json ?? [],
@@ -69,15 +69,15 @@ struct DashboardView {
         guard let end else { return .null }
         // Rounded to the second, or each event would differ.
         let until = WallTime(secondsSince1970: end.secondsSince1970)
-        return ["until": .string(until.iso8601()), "ttl": .int(ttl.components.seconds)]
+        return ["until": .string(until.iso8601()), "ttl": .int(ttl.wholeSeconds)]
     }
 
     private var settings: [JSON] {
         let own = cluster?.configuration?.values ?? JSONObject()
         let defaults: [(String, JSON)] = [
-            ("ttl", .int(snapshot.settings.ttl.components.seconds)),
-            ("loop_wait", .int(snapshot.settings.loopWait.components.seconds)),
-            ("retry_timeout", .int(snapshot.settings.retryTimeout.components.seconds)),
+            ("ttl", .int(snapshot.settings.ttl.wholeSeconds)),
+            ("loop_wait", .int(snapshot.settings.loopWait.wholeSeconds)),
+            ("retry_timeout", .int(snapshot.settings.retryTimeout.wholeSeconds)),
             ("synchronous_mode", "off"), ("failsafe_mode", false),
         ]
         let missing = defaults.filter { own[$0.0] == nil }.map { Self.row($0.0, $0.1, from: "default") }

@@ -4,8 +4,8 @@ import PatroniCore
 
 struct PeerNews {
     private(set) var answers: [MemberName: MemberAnswer] = [:]
-    /// When the store last answered each member. One that has been silent since before the first viewer came may have heard of it a
-    /// moment before.
+    /// When the store last answered each member. A member that has been silent since before the first viewer came gets
+    /// the time of the first poll, as it may have reached the store just before.
     private(set) var storeSeen: [MemberName: WallTime] = [:]
     private var askedAt: Moment?
     private var storiesAt: Moment?

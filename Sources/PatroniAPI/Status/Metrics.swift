@@ -4,7 +4,7 @@ import PatroniCore
 import PatroniPorts
 
 enum Metrics {
-    /// `writes`: of a primary.
+    /// `writes`: whether writes get through; nil unless this member is a primary.
     static func text(_ snapshot: StatusSnapshot, now: Moment, writes: WriteReport? = nil) -> String {
         let server = ServerSummary(snapshot, now: now)
         var page = Page(labels: "{scope=\"\(escaped(snapshot.scope))\",name=\"\(escaped(snapshot.name.text))\"}")
@@ -190,14 +190,6 @@ enum Metrics {
     }
 
     private static func escaped(_ label: String) -> String {
-        var out = ""
-        for character in label {
-            switch character {
-            case "\\", "\"": out += "\\\(character)"
-            case "\n": out += "\\n"
-            default: out.append(character)
-            }
-        }
-        return out
+        label.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("\n", with: "\\n")
     }
 }

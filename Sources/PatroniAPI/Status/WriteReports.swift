@@ -5,9 +5,9 @@ import PatroniPlatform
 import PatroniPorts
 
 /// A trial costs a connection, and a write a few bytes of WAL, which an idle cluster would otherwise not archive. So each kind
-/// has an answer of its own: a look never triggers a write.
+/// of trial is cached on its own: `.looking` never triggers a write.
 actor WriteReports {
-    /// An operator who has just mended something asks again at once.
+    /// How long a report is cached. Short, because an operator who has just fixed something asks again at once.
     private static let lifetime: Duration = .seconds(2)
 
     private let backend: any APIBackend
