@@ -13,10 +13,10 @@ import Testing
         let good = Finding.good("a", "fine")
         let doubtful = Finding("b", .doubtful, "slow")
         let bad = Finding("long name", .bad, "gone", remedy: "bring it back\nquickly")
-        #expect(PreflightReport([good, doubtful]).status == 0)
-        #expect(PreflightReport([good, doubtful, bad]).status == 1)
+        #expect(PreflightReport(findings: [good, doubtful]).status == 0)
+        #expect(PreflightReport(findings: [good, doubtful, bad]).status == 1)
         #expect(
-            PreflightReport([good, doubtful, bad]).text == """
+            PreflightReport(findings: [good, doubtful, bad]).text == """
                 ok    a          fine
                 warn  b          slow
                 FAIL  long name  gone
@@ -25,9 +25,9 @@ import Testing
                 not ready: 1 of 3 checks failed, 1 warnings
 
                 """)
-        #expect(PreflightReport([good]).text.hasSuffix("\nready\n"))
+        #expect(PreflightReport(findings: [good]).text.hasSuffix("\nready\n"))
         #expect(
-            PreflightReport([bad], manifest: "kind: Role").json.text()
+            PreflightReport(findings: [bad], manifest: "kind: Role").json.text()
                 == #"{"ready":false,"findings":[{"check":"long name","verdict":"fail","saw":"gone","#
                 + #""remedy":"bring it back\nquickly"}],"manifest":"kind: Role"}"#)
     }

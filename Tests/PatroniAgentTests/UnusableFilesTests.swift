@@ -42,7 +42,7 @@ import Testing
         }
 
         func preflight(postgres: String = "", api: String = "") throws -> Preflight {
-            Preflight(try configuration(postgres: postgres, api: api), patience: .seconds(1))
+            Preflight(configuration: try configuration(postgres: postgres, api: api), patience: .seconds(1))
         }
     }
 

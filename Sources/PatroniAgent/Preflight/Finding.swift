@@ -3,8 +3,8 @@
 import PatroniCore
 
 /// The answer of one check.
-package struct Finding: Sendable, Equatable {
-    package enum Verdict: String, Sendable, Equatable {
+struct Finding: Sendable, Equatable {
+    enum Verdict: String, Sendable, Equatable {
         case good = "ok"
         /// It works, but not for long or not always.
         case doubtful = "warn"
@@ -12,21 +12,21 @@ package struct Finding: Sendable, Equatable {
         case bad = "FAIL"
     }
 
-    package var check: String
-    package var verdict: Verdict
+    var check: String
+    var verdict: Verdict
     /// What the check found.
-    package var saw: String
+    var saw: String
     /// What to do; nil when nothing has to be done.
-    package var remedy: String?
+    var remedy: String?
 
-    package init(_ check: String, _ verdict: Verdict, _ saw: String, remedy: String? = nil) {
+    init(_ check: String, _ verdict: Verdict, _ saw: String, remedy: String? = nil) {
         self.check = check
         self.verdict = verdict
         self.saw = saw
         self.remedy = remedy
     }
 
-    package static func good(_ check: String, _ saw: String) -> Finding { Finding(check, .good, saw) }
+    static func good(_ check: String, _ saw: String) -> Finding { Finding(check, .good, saw) }
 }
 
 /// All findings, in the order in which a member's start needs them.
@@ -34,11 +34,6 @@ struct PreflightReport: Sendable {
     var findings: [Finding]
     /// What an administrator of the Kubernetes cluster has to apply; empty when nothing is missing.
     var manifest = ""
-
-    init(_ findings: [Finding], manifest: String = "") {
-        self.findings = findings
-        self.manifest = manifest
-    }
 
     var isReady: Bool { !findings.contains { $0.verdict == .bad } }
     /// 0: the member can start; 1: it can't.

@@ -9,13 +9,12 @@ import PatroniPostgres
 extension Preflight {
     /// Every start of PostgreSQL reads the control data. Nil when there is no data directory yet.
     func controlDataFinding() async -> Finding? {
-        let reader = ControlDataReader(dataDirectory: postgres.dataDirectory, programs: programs, time: time)
         let name = "control data"
-        switch await reader.inspect(by: time.now + .seconds(5)) {
+        switch await controlDataReader.inspect(by: time.now + .seconds(5)) {
         case .empty: return nil
         case .inaccessible(let reason):
             let file = postgres.dataDirectory + "/global/pg_control"
-            // Of a directory that is out of reach its own finding tells.
+            // An inaccessible data directory is reported by the check "data directory".
             guard await offPool({ FileReading.exists(file) }) else { return nil }
             return Finding(
                 name, .bad, reason,
@@ -36,7 +35,7 @@ extension Preflight {
         if folder == postgres.dataDirectory { return nil }
         guard FileReading.exists(folder) else {
             // The agent makes it, and fills it from the data directory.
-            let parent = Self.existingParent(of: folder)
+            let parent = Self.nearestExisting(folder)
             if (try? FileReading.kind(parent)) == .directory, Machine.mayWrite(parent) {
                 return .good("config_dir", "\(folder) will be made")
             }

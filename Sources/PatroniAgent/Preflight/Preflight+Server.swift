@@ -2,7 +2,6 @@
 
 import PatroniConfiguration
 import PatroniCore
-import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
 
@@ -63,7 +62,7 @@ extension Preflight {
 
     /// The agent creates a missing data directory if it may write to the parent.
     private func absentDirectoryFinding(_ path: String) -> Finding {
-        let parent = Self.existingParent(of: path)
+        let parent = Self.nearestExisting(path)
         if Machine.mayWrite(parent) { return .good("data directory", "\(path) will be made") }
         return Finding(
             "data directory", .bad, "\(path) is not there, and uid \(Machine.userID) may not write to \(parent)",
@@ -71,9 +70,9 @@ extension Preflight {
         )
     }
 
-    static func existingParent(of path: String) -> String {
-        let parent = DurableFile.directory(of: path)
-        return FileReading.exists(parent) || parent == "/" || parent == "." ? parent : existingParent(of: parent)
+    /// The path itself if it exists, else its closest ancestor that does.
+    static func nearestExisting(_ path: String) -> String {
+        FileReading.exists(path) || path == "/" || path == "." ? path : nearestExisting(DurableFile.directory(of: path))
     }
 
     static func accessFinding(_ path: String, _ found: FileOwnership, user: UInt32) -> Finding {
@@ -101,8 +100,7 @@ extension Preflight {
     /// Blocking.
     private func spaceFinding(_ path: String) -> Finding {
         do throws(FileError) {
-            let place = FileReading.exists(path) ? path : Self.existingParent(of: path)
-            return Self.spaceFinding(try FileSystemSpace.at(place))
+            return Self.spaceFinding(try FileSystemSpace.at(Self.nearestExisting(path)))
         } catch { return Finding("free space", .doubtful, error.description) }
     }
 
@@ -137,9 +135,7 @@ extension Preflight {
         for folder in sockets.split(separator: ",") {
             places.append(("unix_socket_directories", String(folder.drop { $0 == " " })))
         }
-        let refused = places.filter {
-            !$0.1.isEmpty && !Machine.mayWrite(FileReading.exists($0.1) ? $0.1 : Self.existingParent(of: $0.1))
-        }
+        let refused = places.filter { !$0.1.isEmpty && !Machine.mayWrite(Self.nearestExisting($0.1)) }
         if refused.isEmpty { return [.good("places", "all that is written to can be written to")] }
         return refused.map { name, folder in
             Finding(
@@ -158,16 +154,10 @@ extension Preflight {
     }
 
     func restPortFinding() async -> Finding {
-        let port = local.restAPI.listen.port
-        let host = local.restAPI.listen.host
-        let here = Endpoint(host: ["", "*", "0.0.0.0", "::"].contains(host) ? "127.0.0.1" : host, port: port)
-        let scheme = local.restAPI.tls == nil ? "http" : "https"
-        var control = local.control
-        control.isInsecure = true
-        if let transport = try? HTTPTransport(tls: control.tls.unverified, time: time),
-            let answer = try? await transport.send(
-                HTTPRequest(.get, "\(scheme)://\(here)/patroni"), by: time.now + .seconds(2)),
-            let page = try? JSON.parse(answer.body), let patroni = page["patroni"]?.object
+        let listen = local.restAPI.listen
+        let port = listen.port
+        if let patroni = await OwnMember.identity(
+            at: listen, isTLS: local.restAPI.tls != nil, client: local.control.tls, patience: .seconds(2))
         {
             let name = patroni["name"]?.string ?? "?"
             if name == local.name.text, patroni["scope"]?.string == local.scope {
@@ -175,7 +165,7 @@ extension Preflight {
             }
             return Finding("REST API's port", .bad, "\(port) belongs to member \(name)", remedy: "set restapi.listen")
         }
-        return await portFinding("REST API's port", port, at: host)
+        return await portFinding("REST API's port", port, at: listen.host)
     }
 
     private func portFinding(_ name: String, _ port: Int, at host: String) async -> Finding {
@@ -183,13 +173,5 @@ extension Preflight {
         if await offPool({ Machine.isPortFree(number, at: host) }) { return .good(name, "\(port) is free") }
         return Finding(
             name, .bad, "\(port) is used by somebody else", remedy: "ss -ltnp 'sport = :\(port)' tells by whom")
-    }
-}
-
-extension ClientTLSSettings {
-    fileprivate var unverified: ClientTLSSettings {
-        var settings = self
-        settings.verifiesServer = false
-        return settings
     }
 }

@@ -21,18 +21,18 @@ extension Preflight {
             store = try StoreFactory.make(configuration: local, isControl: true, time: time, logger: quiet)
         } catch { return ([Finding("store", .bad, error.description)], "") }
         var findings: [Finding] = []
-        switch await timings(store, by: deadline) {
-        case .success(let (times, cluster)):
+        do throws(StoreFailure) {
+            let (times, cluster) = try await timings(store, by: deadline)
             findings.append(.good("store", "\(store.kind): \(Self.words(cluster))"))
             findings.append(Self.speedFinding(times, settings: configuration.cluster))
             findings.append(await systemFinding(cluster))
             if ClusterHome.isInQuestion(cluster) { findings += [await homeFinding()].compactMap(\.self) }
-        case .failure(let failure):
-            let text = "\(failure)"
+        } catch {
+            let text = "\(error)"
             findings.append(
                 Finding(
                     "store", .bad, text.hasPrefix(store.kind) ? text : "\(store.kind): \(text)",
-                    remedy: failure.kind == .denied ? "it answers, and refuses us: see what it says" : nil))
+                    remedy: error.kind == .denied ? "it answers, and refuses us: see what it says" : nil))
         }
         await store.close()
         let (rights, manifest) = Self.rightsFindings(await StoreProbe.rights(local, time: time, by: deadline))
@@ -86,18 +86,16 @@ extension Preflight {
 
     private func timings(
         _ store: any ConfigurationStore, by deadline: Moment
-    ) async -> Result<(times: [Duration], cluster: Cluster), StoreFailure> {
-        do throws(StoreFailure) {
-            // The first read includes connecting, so it is not counted.
-            var cluster = try await store.readCluster(by: deadline)
-            var times: [Duration] = []
-            for _ in 0..<Self.reads where time.now < deadline {
-                let start = time.now
-                cluster = try await store.readCluster(by: deadline)
-                times.append(time.now - start)
-            }
-            return .success((times, cluster))
-        } catch { return .failure(error) }
+    ) async throws(StoreFailure) -> (times: [Duration], cluster: Cluster) {
+        // The first read includes connecting, so it is not counted.
+        var cluster = try await store.readCluster(by: deadline)
+        var times: [Duration] = []
+        for _ in 0..<Self.reads where time.now < deadline {
+            let start = time.now
+            cluster = try await store.readCluster(by: deadline)
+            times.append(time.now - start)
+        }
+        return (times, cluster)
     }
 
     private static func words(_ cluster: Cluster) -> String {
@@ -141,8 +139,7 @@ extension Preflight {
 
     /// Checked where a member would begin a cluster or lead one that seems empty. Nil: nothing speaks against it.
     private func homeFinding() async -> Finding? {
-        let reader = ControlDataReader(dataDirectory: postgres.dataDirectory, programs: programs, time: time)
-        let directory = await reader.inspect(by: time.now + .seconds(5))
+        let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
         let places = OtherPlaces(local, time: time)
         let home = ClusterHome.find(directory, await places.look(), me: local.name)
         guard let text = home.text(directory, here: places.here) else { return nil }
@@ -152,8 +149,7 @@ extension Preflight {
 
     /// A member must never lead with the data of another cluster.
     private func systemFinding(_ cluster: Cluster) async -> Finding {
-        let reader = ControlDataReader(dataDirectory: postgres.dataDirectory, programs: programs, time: time)
-        let ours = (try? await reader.read(by: time.now + .seconds(5)))?.systemIdentifier
+        let ours = (try? await controlDataReader.read(by: time.now + .seconds(5)))?.systemIdentifier
         return Self.systemFinding(ours: ours, cluster.initialize, scope: local.scope)
     }
 

@@ -12,18 +12,15 @@ struct Preflight: Sendable {
     let configuration: ConfigurationKeeper
     /// How long the store may take in all.
     let patience: Duration
-    let time: any TimeSource
+    let time = SystemTime()
 
     var local: AgentConfiguration { configuration.local }
     var postgres: PostgresSettings { local.postgres }
     var programs: PostgresPrograms {
         PostgresPrograms(binDirectory: postgres.binDirectory, programNames: postgres.programNames)
     }
-
-    init(_ configuration: ConfigurationKeeper, patience: Duration, time: any TimeSource = SystemTime()) {
-        self.configuration = configuration
-        self.patience = patience
-        self.time = time
+    var controlDataReader: ControlDataReader {
+        ControlDataReader(dataDirectory: postgres.dataDirectory, programs: programs, time: time)
     }
 
     func run() async -> PreflightReport {
@@ -42,10 +39,11 @@ struct Preflight: Sendable {
         findings += await offPool { certificateFindings }
         findings.append(await offPool { guardFinding(search) })
         let (ofStore, manifest) = await store
-        return PreflightReport(findings + ofStore + (await etcdFindings()), manifest: manifest)
+        return PreflightReport(findings: findings + ofStore + (await etcdFindings()), manifest: manifest)
     }
 
-    /// Of the etcd that `patroni init` has set up. Whether the member can start is decided by the store's own findings.
+    /// What patroni-care reports about the etcd that `patroni init` has set up. Never a failure: the store's findings decide
+    /// whether the member can start.
     private func etcdFindings() async -> [Finding] {
         guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
         return (report.summary.isEmpty ? [] : [.good("etcd", report.summary)])

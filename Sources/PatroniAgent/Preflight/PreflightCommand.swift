@@ -37,8 +37,8 @@ struct PreflightCommand: AsyncParsableCommand {
             let loader = ConfigurationLoader.taking(path: configfile)
             configuration = try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here)
         } catch {
-            return PreflightReport([Finding("configuration", .bad, "\(error)")])
+            return PreflightReport(findings: [Finding("configuration", .bad, "\(error)")])
         }
-        return await Preflight(configuration, patience: .seconds(Int64(max(1, timeout)))).run()
+        return await Preflight(configuration: configuration, patience: .seconds(Int64(max(1, timeout)))).run()
     }
 }

@@ -25,7 +25,7 @@ struct ConfigurationCheck: Sendable {
         return complaints.map(\.description)
     }
 
-    /// The faults found; none is the good answer.
+    /// The faults found; empty when the check passes.
     private func answer(_ question: MachineQuestion) async -> [String] {
         switch question {
         case .isFree(let hosts, let port): return Self.failed(await offPool { complaint(ofListening: hosts, port) })
