@@ -1,5 +1,6 @@
 // The arguments of `patroni`, as units and scripts that were written for Patroni pass them.
 
+import ArgumentParser
 import PatroniConfiguration
 import PatroniCore
 import Testing
@@ -13,7 +14,7 @@ import Testing
         arguments: [["--ignore-listen-port", "--print"], ["-i", "-p"]])
     func options(_ options: [String]) throws {
         let command = try #require(
-            try PatroniCommand.read(options + ["--validate-config", "patroni.yml"]) as? PatroniCommand)
+            try PatroniCommand.parseAsRoot(options + ["--validate-config", "patroni.yml"]) as? PatroniCommand)
         #expect(command.validateConfig && command.ignoreListenPort && command.printsConfiguration)
         #expect(command.configfile == "patroni.yml")
     }
@@ -22,6 +23,6 @@ import Testing
         "one thing at a time (CFG-291), and a login only where one is needed (CFG-292)",
         arguments: [["--validate-config", "--generate-config"], ["--dsn", "host=x"]])
     func refused(_ options: [String]) {
-        #expect(throws: (any Error).self) { try PatroniCommand.read(options + ["patroni.yml"]) }
+        #expect(throws: (any Error).self) { try PatroniCommand.parseAsRoot(options + ["patroni.yml"]) }
     }
 }

@@ -62,7 +62,7 @@ struct ConfigurationDraft {
     var text: String {
         let order = ["scope", "namespace", "name", "log", "restapi", "ctl"]
         let last = ["bootstrap", "postgresql", "watchdog", "tags"]
-        let others = tree.pairs.map(\.key).filter { !(order + last).contains($0) }
+        let others = tree.keys.filter { !(order + last).contains($0) }
         let sections = (order + others + last).compactMap { key in
             tree[key].map { YAML.text(.object([key: $0])) }
         }

@@ -91,7 +91,8 @@ package struct PatroniCommand: AsyncParsableCommand {
         if printsConfiguration { Output.write(YAML.text(.object(loaded.values)), to: STDOUT_FILENO) }
     }
 
-    /// Beside a refusal: it may come from a quote or an invisible character that its own text doesn't name.
+    /// Prints warnings when a configuration is rejected: the cause may be a quote or an invisible character that the error
+    /// doesn't name.
     private static func nameCauses(_ loaded: LocalConfiguration) {
         for warning in loaded.warnings + Hindrances.inFile(loaded.values) { Output.complain("warning: \(warning)") }
     }
@@ -107,12 +108,10 @@ package struct PatroniCommand: AsyncParsableCommand {
         }
     }
 
-    static func read(_ arguments: [String]? = nil) throws -> any ParsableCommand { try parseAsRoot(arguments) }
-
     /// Runs the command; a mistake in the arguments ends with status 2, as with Patroni (CFG-290).
     static func runOrExit() async {
         do {
-            var command = try read()
+            var command = try parseAsRoot()
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }

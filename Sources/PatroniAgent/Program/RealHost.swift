@@ -12,20 +12,14 @@ import PatroniPorts
 
 /// The real files; a simulator has its own host.
 struct RealHost: AgentHost {
-    private let reports: ServiceReports?
-    private let access: Access?
+    var reports: ServiceReports?
+    var access: Access?
 
     /// The parts that log in to a store or to other members.
     struct Access: Sendable {
         let store: any ConfigurationStore
         let groups: (any GroupStore)?
         let members: MemberClient
-    }
-
-    init() { (reports, access) = (nil, nil) }
-
-    init(reports: ServiceReports?, access: Access) {
-        (self.reports, self.access) = (reports, access)
     }
 
     func enter(_ phase: ServicePhase) { reports?.enter(phase) }
