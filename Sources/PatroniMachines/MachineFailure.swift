@@ -22,8 +22,9 @@ struct MachineFailure: Error, Sendable, Equatable, CustomStringConvertible {
 
 /// Repeats `attempt` until it succeeds; at the limit its last failure is thrown.
 func eventually<Value>(
-    within limit: Duration, time: any TimeSource = SystemTime(), _ attempt: () async throws(MachineFailure) -> Value
+    within limit: Duration, _ attempt: () async throws(MachineFailure) -> Value
 ) async throws(MachineFailure) -> Value {
+    let time = SystemTime()
     let deadline = time.now + limit
     while true {
         do throws(MachineFailure) { return try await attempt() } catch {

@@ -59,12 +59,12 @@ struct InitCommand: MachineCommand {
             if let known {
                 let isSame = known.role == .founder && known.scope == cluster && known.runsEtcd == (store == nil)
                 try options.check(against: known, isSameCommand: isSame && known.plan?.adopts ?? adopt == adopt)
-                setup = Setup(host, known)
+                setup = Setup(host: host, machine: known)
             } else {
                 let machine = try await plan(host, store)
                 host.say(Setup.announcement(machine, host.layout))
                 try await host.confirm(unless: yes)
-                setup = Setup(host, machine)
+                setup = Setup(host: host, machine: machine)
             }
             let machine = try await setup.run()
             host.say("The superuser's password stands in \(host.layout.memberFile). On each further machine:\n")

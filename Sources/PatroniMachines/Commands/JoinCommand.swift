@@ -50,12 +50,12 @@ struct JoinCommand: MachineCommand {
                 let hash = try? await Authority.first(in: text, host.tools).hash
                 let isSame = known.role == (witness ? .witness : .server) && hash == token.authorityHash
                 try options.check(against: known, isSameCommand: isSame)
-                setup = Setup(host, known)
+                setup = Setup(host: host, machine: known)
             } else {
                 let door = DoorClient(door: Endpoint(host: name, port: port), token: token, host: host)
                 let new = try await plan(host, try await door.invitation(asWitness: witness))
                 host.say(Setup.announcement(new, host.layout))
-                setup = Setup(host, new)
+                setup = Setup(host: host, machine: new)
             }
             let joined = try await setup.run()
             host.say("\(joined.name) is a \(witness ? "witness" : "member") of \(joined.scope).")

@@ -57,9 +57,8 @@ struct RemoveCommand: MachineCommand {
             if machines.contains(machine.name) || machines.contains(machine.address) {
                 throw MachineFailure("\(machine.name) is this machine: patroni leave takes it out")
             }
-            let (admin, removal) = (
-                try EtcdAdmin(host, machine), Removal(host: host, machine: machine, names: machines)
-            )
+            let admin = try EtcdAdmin(host, machine)
+            let removal = Removal(host: host, machine: machine, admin: admin, names: machines)
             let survey: EtcdSurvey?
             do throws(MachineFailure) { survey = try await admin.survey() } catch {
                 guard force else {
@@ -74,15 +73,15 @@ struct RemoveCommand: MachineCommand {
                     "etcd will go on with \(machine.name) alone. The other machines must never start again as they are: "
                         + "they could elect a second primary.")
                 try await host.confirm(unless: yes)
-                return try await removal.goOnAlone(admin)
+                return try await removal.goOnAlone()
             }
-            let members = try await removal.find(in: survey, admin)
+            let members = try await removal.find(in: survey)
             if members.isEmpty { return host.say("Nothing to do: etcd has no such member any more.") }
             host.say(
                 "\(members.map(\.label).listed("and")) will be removed from etcd, and can only come back by a new join."
             )
             try await host.confirm(unless: yes)
-            try await removal.run(members, admin)
+            try await removal.run(members)
         }
     }
 }

@@ -40,7 +40,7 @@ package struct MachineProgram: Sendable {
         (self.word, self.arguments) = (word, rest)
     }
 
-    /// Not every file is: `patroni token > token` is a command.
+    /// A file of the command's name need not be a configuration: `patroni token > token` creates such a file.
     private static func isConfiguration(_ path: String) -> Bool {
         guard let tree = try? ConfigurationLoader(path: path, environment: [:]).load().values else { return false }
         return Schema.local.contains { setting in setting.keys.first.flatMap { tree[$0] } != nil }

@@ -145,7 +145,7 @@ struct EtcdAdmin: Sendable {
         }
     }
 
-    /// A leader that is about to stop passes its office on, which spares the others an election.
+    /// Transfers etcd's leadership away from a member that is about to stop, which spares the others an election.
     func handOver(from member: EtcdSurvey.Member, in survey: EtcdSurvey) async throws(MachineFailure) {
         guard member.leads, let url = member.clientURL,
             let next = survey.voters.first(where: { $0.isWell && $0.id != member.id })
@@ -175,7 +175,8 @@ struct EtcdAdmin: Sendable {
         try await call(url, hasDeparted ? "kv/put" : "kv/deleterange", ["key": Self.key("departed/\(name)")])
     }
 
-    /// Runs `chore` unless another machine is at one; false then. After a failure the turn stays taken until its lease ends.
+    /// Runs `chore` under a lock in etcd; false when another machine holds the lock. After a failure the lock stays taken
+    /// until its lease ends.
     func inTurn(_ name: String, _ url: String, _ chore: () async throws(MachineFailure) -> Void)
         async throws(MachineFailure) -> Bool
     {

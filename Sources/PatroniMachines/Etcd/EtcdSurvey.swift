@@ -32,7 +32,7 @@ struct EtcdSurvey: Sendable, Equatable {
             ]
         }
 
-        var address: String { Endpoint.split(String(peerURL.trimmingPrefix("https://")), defaultPort: 0)?.host ?? "" }
+        var address: String { EtcdSurvey.host(of: peerURL) ?? "" }
         /// What the operator calls it.
         var label: String { name.isEmpty ? address : name }
         /// It answers and knows a leader, so it counts towards a majority.
@@ -57,12 +57,18 @@ struct EtcdSurvey: Sendable, Equatable {
     var members: [Member]
 
     var voters: [Member] { members.filter { !$0.isLearner } }
+    /// The labels of the voters that are not well.
+    private var silent: [String] { voters.filter { !$0.isWell }.map(\.label) }
     var hasMajority: Bool { voters.count(where: \.isWell) > voters.count / 2 }
     var isWhole: Bool { members.allSatisfy { $0.isWell && !$0.isLearner } }
     var clientURLs: [String] { voters.compactMap(\.clientURL) }
     func hasAlarm(_ name: String) -> Bool { members.contains { $0.status?.hasAlarm(name) == true } }
 
     func member(at address: String) -> Member? { members.first { $0.address == address } }
+
+    static func host(of url: String) -> String? {
+        Endpoint.split(String(url.trimmingPrefix("https://")), defaultPort: 0)?.host
+    }
 
     /// Why a machine of this name and address can't be added. `hasData`: it has been this member before.
     func obstacle(toAdding name: String, at address: String, hasData: Bool) -> String? {
@@ -75,7 +81,6 @@ struct EtcdSurvey: Sendable, Equatable {
             return "etcd has a member \(known.name) at \(address), whose data are not on this machine. If this one "
                 + "replaces it, run patroni remove \(known.name) on another one first"
         }
-        let silent = voters.filter { !$0.isWell }.map(\.label)
         if silent.isEmpty { return nil }
         return "etcd takes no new member while it misses \(silent.listed("and")). Bring that machine back; if it is "
             + "gone for good, run patroni remove \(silent.joined(separator: " ")) on another one first"
@@ -88,7 +93,6 @@ struct EtcdSurvey: Sendable, Equatable {
             return "\(member.label) is the cluster's only machine. Let another one join first; patroni leave --force "
                 + "ends the cluster, and keeps PostgreSQL's data"
         }
-        let silent = voters.filter { !$0.isWell }.map(\.label)
         guard hasMajority else {
             return "etcd has no majority, so its members can't change: it misses \(silent.listed("and")). Bring them "
                 + "back; if they are gone for good, patroni remove --force with their names, on the machine that "
@@ -102,7 +106,7 @@ struct EtcdSurvey: Sendable, Equatable {
             + "that machine is gone for good"
     }
 
-    /// For a number of voters that outlives no loss.
+    /// A warning for two voters, which tolerate the failure of neither.
     static func advice(voters: Int) -> String? {
         voters == 2
             ? "etcd has 2 voters and needs both: no failover is possible until a third machine has joined. "

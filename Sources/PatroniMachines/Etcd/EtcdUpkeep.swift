@@ -31,7 +31,8 @@ struct EtcdUpkeep: Sendable {
         return done
     }
 
-    /// For all members: one that stays full raises the alarm anew, and its own machine may never see it in between.
+    /// Defragments all members, not only this machine's: one that stays full raises the alarm again, and its own machine may
+    /// never see the alarm in between.
     private func freeSpace(_ condition: EtcdCondition, _ url: String) async throws(MachineFailure) -> String {
         // This fails when another machine has compacted up to the same revision.
         let compaction: JSONObject = ["revision": JSON(condition.own?.status?.revision), "physical": true]

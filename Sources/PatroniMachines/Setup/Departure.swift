@@ -8,7 +8,7 @@ struct Departure {
     var machine: MachineRecord
     private var layout: Layout { host.layout }
 
-    /// A witness has none, nor has a machine early in its setup.
+    /// False for a witness, and for a machine early in its setup.
     private var hasAgent: Bool { FileReading.exists(layout.memberFile) }
     /// A join that has not got to its certificates can't have changed etcd, and an unfinished init is alone in its etcd.
     private var mayBeInEtcd: Bool {
@@ -32,7 +32,7 @@ struct Departure {
                 + "leaves all the same, and keeps PostgreSQL's data")
     }
 
-    /// `alone`: without a word to the cluster.
+    /// `alone`: no switchover, and the machine is not removed from etcd's members.
     mutating func run(alone: Bool) async throws(MachineFailure) {
         if !alone { try await handOver() }
         try await host.services.switchOff(Services.care)

@@ -117,13 +117,13 @@ struct Inspection: Sendable {
         }
         func ask(_ path: String) async -> JSON? {
             let request = HTTPRequest(.post, "http://127.0.0.1:2379/v3/\(path)", body: Array("{}".utf8))
-            return try? JSON.parse(try await http.send(request, by: host.time.now + .seconds(3)).body)
+            return try? await http.send(request, by: host.time.now + .seconds(3)).json
         }
         guard await ask("maintenance/status")?["header"]?["revision"] == "1" else { return false }
         return await ask("cluster/member/list")?["members"]?.array?.count == 1
     }
 
-    private static func isTaken(_ port: Int, at address: String) async -> Bool {
+    static func isTaken(_ port: Int, at address: String) async -> Bool {
         await offPool { PortProbe.ask(address, port, patience: .seconds(2)) == .accepted }
     }
 }

@@ -40,8 +40,6 @@ struct LocalMember: Sendable {
         } catch { throw MachineFailure("the store can't be read: \(error)") }
     }
 
-    func answers(_ member: Member) async -> Bool { await page("patroni", of: member) != nil }
-
     /// Waits until this member takes writes or streams, and returns which. A copy may take as long as it needs.
     func waitUntilInService(say: (String) -> Void) async throws(MachineFailure) -> String {
         guard let own = configuration.ownMember else { throw MachineFailure("the configuration names no member") }
@@ -90,9 +88,6 @@ struct LocalMember: Sendable {
     }
 
     private func page(_ path: String, of member: Member) async -> JSON? {
-        guard let answer = try? await client.send(.get, to: member, path, by: time.now + .seconds(3)) else {
-            return nil
-        }
-        return answer.json
+        await client.page(path, of: member, by: time.now + .seconds(3))
     }
 }

@@ -9,7 +9,7 @@ enum MemberFile {
             ["scope", "namespace", "name", "restapi", "ctl"] + MemberSettings.stores + ["bootstrap", "postgresql"]
         let keys = order.filter { tree[$0] != nil } + tree.keys.filter { !order.contains($0) }
         return """
-            # yaml-language-server: $schema=/usr/share/patroni-swift/patroni.schema.json
+            \(EditorSchema.reference)
             # This file is yours: no program writes it again. After a change: systemctl reload patroni.
             # What all members share is kept in the store: patronictl -c /etc/patroni edit-config.
 

@@ -1,17 +1,17 @@
 // `patroni remove`: takes machines that are gone for good out of etcd, from one that is still there.
 
 import PatroniCore
-import PatroniPlatform
 
 struct Removal: Sendable {
     let host: Host
     let machine: MachineRecord
+    let admin: EtcdAdmin
     /// Names or addresses.
     let names: [String]
     private var layout: Layout { host.layout }
 
     /// The members that are meant and still there. Throws if one of them lives, or is unknown.
-    func find(in survey: EtcdSurvey, _ admin: EtcdAdmin) async throws(MachineFailure) -> [EtcdSurvey.Member] {
+    func find(in survey: EtcdSurvey) async throws(MachineFailure) -> [EtcdSurvey.Member] {
         var found: [EtcdSurvey.Member] = []
         for name in names {
             guard let member = survey.members.first(where: { $0.name == name || $0.address == name }) else {
@@ -26,7 +26,7 @@ struct Removal: Sendable {
         return found
     }
 
-    func run(_ members: [EtcdSurvey.Member], _ admin: EtcdAdmin) async throws(MachineFailure) {
+    func run(_ members: [EtcdSurvey.Member]) async throws(MachineFailure) {
         for member in members {
             let rest = try await admin.remove(member.address)
             host.say("\(member.label) is removed; etcd's voters are \(rest.voters.map(\.label).listed("and"))")
@@ -37,9 +37,7 @@ struct Removal: Sendable {
 
     /// All other voters have to be silent: two of them that still reach each other would go on as a second cluster.
     func checkAlone(_ survey: EtcdSurvey?) async throws(MachineFailure) {
-        let known = StoreFile(layout: layout).urls.compactMap {
-            Endpoint.split(String($0.trimmingPrefix("https://")), defaultPort: 0)?.host
-        }
+        let known = StoreFile(layout: layout).urls.compactMap(EtcdSurvey.host(of:))
         for address in survey?.members.map(\.address) ?? known where address != machine.address {
             let label = survey?.member(at: address)?.label ?? address
             try await requireSilence(of: address, label, advice: "patroni leave --force")
@@ -53,7 +51,7 @@ struct Removal: Sendable {
     }
 
     /// etcd starts once as the only member of its cluster, with all that it has stored.
-    func goOnAlone(_ admin: EtcdAdmin) async throws(MachineFailure) {
+    func goOnAlone() async throws(MachineFailure) {
         try await host.services.stop(Services.etcd)
         try await EtcdSnapshots(host: host).copyOwn(before: "forced-removal")
         try OwnedFile.write(layout.etcdOnce, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
@@ -67,8 +65,7 @@ struct Removal: Sendable {
     private func requireSilence(of address: String, _ label: String, advice: String = "patroni leave")
         async throws(MachineFailure)
     {
-        for port in [layout.ports.etcdPeers, layout.ports.restAPI] {
-            guard await offPool({ PortProbe.ask(address, port, patience: .seconds(2)) }) == .accepted else { continue }
+        for port in [layout.ports.etcdPeers, layout.ports.restAPI] where await Inspection.isTaken(port, at: address) {
             throw MachineFailure("\(label) is not gone, it answers on port \(port): run \(advice) there")
         }
     }

@@ -4,14 +4,9 @@ import PatroniCore
 import PatroniPlatform
 
 struct Setup {
-    private let host: Host
-    private var machine: MachineRecord
+    let host: Host
+    var machine: MachineRecord
     private var layout: Layout { host.layout }
-
-    init(_ host: Host, _ machine: MachineRecord) {
-        self.host = host
-        self.machine = machine
-    }
 
     /// What will be done, in the operator's words.
     static func announcement(_ machine: MachineRecord, _ layout: Layout) -> String {
@@ -106,8 +101,9 @@ struct Setup {
         try await Authority(host: host).issue(for: machine)
     }
 
-    /// From an earlier attempt at this step. No agent has written to a founder's etcd yet, and a first start that was cut short
-    /// may never elect a leader. A member that was removed meanwhile can't start under its old identity.
+    /// Whether an earlier attempt at this step has left data of etcd that must be deleted. No agent has written to a founder's
+    /// etcd yet, and a first start that was cut short may never elect a leader. A member that was removed meanwhile can't start
+    /// under its old identity.
     private func hasUselessEtcdData(_ admin: EtcdAdmin) async -> Bool {
         if OwnedFile.isEmpty(layout.etcdData) { return false }
         if machine.role == .founder { return true }
