@@ -22,9 +22,9 @@ extension World {
             name: members[index].name, scope: "model", version: "0", serverSeen: time.now, settings: settings,
             nextTurn: time.now + settings.loopWait)
         let store = makeStore(life, StoreTimings(settings))
+        let server = SimulatedServer(world: self, life: life.number)
         var parts = Agent.Parts(
-            time: time, store: store,
-            server: HardServer(inner: SimulatedServer(world: self, life: life.number)),
+            time: time, store: store, server: server,
             members: SimulatedPeers(world: self, life: life.number), callbacks: SimulatedCallbacks(),
             logger: logger(index), status: StatusHolder(first),
             host: SimulatedHost(world: self, life: life.number))
@@ -34,7 +34,7 @@ extension World {
         if let spoil = plan.spoil {
             parts.store = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)
             parts.members = SpoiledPeers(inner: SimulatedPeers(world: self, life: life.number), spoil: spoil)
-            parts.server = SpoiledServer(inner: SimulatedServer(world: self, life: life.number), spoil: spoil)
+            parts.server = SpoiledServer(inner: server, spoil: spoil)
         }
         let agent = Agent(parts: parts, configuration: keeper)
         life.use(agent)

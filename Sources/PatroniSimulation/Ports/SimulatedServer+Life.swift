@@ -11,7 +11,7 @@ extension SimulatedServer {
         do throws(ModelFailure) { return try body(&world.fleet) } catch { throw JobFailure(error.description) }
     }
 
-    private func tell(_ text: @autoclosure () -> String) { world.trace.say(world.now, .member(member), text()) }
+    func tell(_ text: @autoclosure () -> String) { world.trace.say(world.now, .member(member), text()) }
 
     // MARK: starting
 
@@ -94,6 +94,8 @@ extension SimulatedServer {
     func promote(
         _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
     ) async throws(JobFailure) {
+        let replays = hasLongReplay
+        if replays { try await replayForPromotion(by: deadline, told: told) }
         await work(.milliseconds(1)...(.milliseconds(10)))
         try ask(asPrimary: true)
         world.checks.agentPromotes(world, own)
@@ -104,7 +106,7 @@ extension SimulatedServer {
         world.trace.note(world.now, .member(member), "promoted")
         tell("PostgreSQL is told to promote")
         world.happened(.promotionTold(member))
-        await told()
+        if !replays { await told() }
         _ = await until(deadline) { world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster }
         if own.isDead { throw JobFailure("the agent is gone") }
         let isPrimary = world.fleet[id].phase == .primary
@@ -117,6 +119,7 @@ extension SimulatedServer {
     }
 
     func checkpoint(by deadline: Moment) async throws(JobFailure) {
+        if isRefusing { throw JobFailure("\(Self.refusal)") }
         guard await pass(.milliseconds(20)...(.seconds(1))) else { throw JobFailure("called off") }
         let isWritten = await until(deadline) {
             world.fleet.checkpoint(id, at: world.now) || !world.fleet[id].hasPostmaster

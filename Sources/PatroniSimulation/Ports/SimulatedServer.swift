@@ -81,14 +81,17 @@ struct SimulatedServer: ManagedServer {
         if world.members[member].copy != nil, world.members[member].copier != life {
             return ServerLook(directory: .inaccessible("a program of an earlier agent works there"), status: .stopped)
         }
+        let status = status
         return ServerLook(
-            directory: world.fleet.directory(of: id), status: world.fleet.status(of: id),
-            slots: world.fleet.slotPositions(of: id), beginning: world.fleet.beginning(of: id))
+            directory: world.fleet.directory(of: id), status: status,
+            slots: status.refusal == nil ? world.fleet.slotPositions(of: id) : [:],
+            beginning: world.fleet.beginning(of: id))
     }
 
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
         let asked = world.members[member].clock.local(world.now)
-        return ServerReading(status: await look(leaderTimeline: leaderTimeline, by: deadline).status, asked: asked)
+        let status = await look(leaderTimeline: leaderTimeline, by: deadline).status
+        return ServerReading(status: isRefusing ? nil : status, asked: asked)
     }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
@@ -105,6 +108,7 @@ struct SimulatedServer: ManagedServer {
     }
 
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
+        if isRefusing { return nil }
         await world.pass(own, world.chance.duration(.milliseconds(1)...(.milliseconds(3))))
         world.fleet.advance(to: world.now)
         return own.isDead ? nil : world.fleet.synchronousStatus(of: id)
