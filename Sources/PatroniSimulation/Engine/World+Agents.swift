@@ -33,7 +33,6 @@ extension World {
         if plan.hasFencer { parts.leaseGuard = SimulatedGuard(world: self, life: life.number) }
         if let spoil = plan.spoil {
             parts.store = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)
-            parts.members = SpoiledPeers(inner: SimulatedPeers(world: self, life: life.number), spoil: spoil)
             parts.server = SpoiledServer(inner: server, spoil: spoil)
         }
         let agent = Agent(parts: parts, configuration: keeper)

@@ -39,11 +39,9 @@ final class World: @unchecked Sendable {
     let begin: Moment
     /// Dead agents that are about to end.
     private var ghosts: [UnsafeContinuation<Void, Never>] = []
-    /// Questions to members that have no answer yet.
+    /// By question: the replies to members' open questions. They are not Sendable, so a task takes only the number along.
     var questions: [Int: (PeerAnswer?) -> Void] = [:]
     var promises: [Int: (FailsafeReply.Answer) -> Void] = [:]
-    var ears: [Int: (MemberName?) -> Void] = [:]
-    var heartbeats: [Int: (HeartbeatAnswer?) -> Void] = [:]
     var lastQuestion = 0
 
     init(_ plan: HistoryPlan, blueprints: Blueprints) {
@@ -83,7 +81,6 @@ final class World: @unchecked Sendable {
         storeTrouble.held = []
         questions = [:]
         promises = [:]
-        (heartbeats, ears) = ([:], [:])
         statistics.hash = trace.hash
     }
 

@@ -21,8 +21,8 @@ struct SimulatedPeers: Peers {
             for (place, member) in asked.enumerated() {
                 world.ask(own.member, member.name) { answer in
                     poll.found[place].answer = answer
-                    poll.missing -= 1
-                    if poll.missing == 0 { world.answer(own, number, poll.found) }
+                    poll.open.remove(place)
+                    if poll.open.isEmpty { world.answer(own, number, poll.found) }
                 }
             }
         }
@@ -37,32 +37,32 @@ struct SimulatedPeers: Peers {
     func failsafe(
         _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
+        if world.plan.spoil == .forgetsItsPromise { return await consentWithoutPromise(of: circle, by: deadline) }
         let own = own
         let names = circle.keys.sorted()
-        let silent = names.map { FailsafeReply(name: $0, answer: .silent("no answer in time")) }
+        let silence: FailsafeReply.Answer =
+            world.plan.spoil == .silenceIsConsent ? .accepted(nil, for: nil) : .silent("no answer in time")
+        let silent = names.map { FailsafeReply(name: $0, answer: silence) }
         if names.isEmpty { return [] }
         let end = world.members[own.member].clock.global(deadline)
         return await world.wait(own, otherwise: silent) { number in
-            let round = Round(silent)
-            world.at(end) { world.answer(own, number, round.replies) }
+            let poll = Poll(silent)
+            world.at(end) { world.answer(own, number, poll.found) }
             for (place, name) in names.enumerated() {
                 world.askFailsafe(own.member, name, notice, until: end) { answer in
-                    guard round.open.remove(place) != nil else { return false }
-                    round.replies[place].answer = answer
-                    if round.open.isEmpty { world.answer(own, number, round.replies) }
-                    return true
+                    guard poll.open.remove(place) != nil else { return }
+                    poll.found[place].answer = answer
+                    if poll.open.isEmpty { world.answer(own, number, poll.found) }
                 }
             }
         }
     }
 
-    private final class Round {
-        var replies: [FailsafeReply]
-        var open: Set<Int>
-
-        init(_ silent: [FailsafeReply]) {
-            replies = silent
-            open = Set(silent.indices)
+    /// A deliberate mistake: each member that answers at all agrees, and promises nothing.
+    private func consentWithoutPromise(of circle: [MemberName: String], by deadline: Moment) async -> [FailsafeReply] {
+        let members = world.store.cluster.members.filter { circle[$0.name] != nil }
+        return await status(of: members, by: deadline).map {
+            FailsafeReply(name: $0.name, answer: $0.isReachable ? .accepted(nil, for: nil) : .silent("no answer"))
         }
     }
 
@@ -73,7 +73,7 @@ struct SimulatedPeers: Peers {
         for member in members {
             let heard: MemberName? = await world.wait(own, otherwise: nil) { number in
                 world.at(end) { world.answer(own, number, MemberName?.none) }
-                world.askWhomItHears(own.member, member.name) { world.answer(own, number, $0) }
+                world.askWhomItHears(own.member, member.name) { world.answer(self.own, number, $0) }
             }
             if heard == leader { hearing.append(member.name) }
         }
@@ -83,11 +83,12 @@ struct SimulatedPeers: Peers {
     func heartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatAnswer? {
+        let version = world.plan.spoil == .sealsOnAnything ? world.store.cluster.sync.version : version
         let own = own
         let end = world.members[own.member].clock.global(deadline)
         return await world.wait(own, otherwise: nil) { number in
             world.at(end) { world.answer(own, number, HeartbeatAnswer?.none) }
-            world.sendHeartbeat(own.member, member.name, of: leader, on: version) { world.answer(own, number, $0) }
+            world.sendHeartbeat(own.member, member.name, of: leader, on: version) { world.answer(self.own, number, $0) }
         }
     }
 
@@ -98,35 +99,41 @@ struct SimulatedPeers: Peers {
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
 
     /// Collects answers as they arrive.
-    private final class Poll {
-        var found: [PeerStatus]
-        var missing: Int
+    private final class Poll<Answer> {
+        var found: [Answer]
+        /// The places of the members that have not answered yet.
+        var open: Set<Int>
 
-        init(_ silent: [PeerStatus]) {
+        init(_ silent: [Answer]) {
             found = silent
-            missing = silent.count
+            open = Set(silent.indices)
         }
     }
 }
 
 extension World {
-    /// `GET /patroni` of another member; there is no reply when anything on the way is broken.
-    func ask(_ from: Int, _ name: MemberName, _ reply: @escaping (PeerAnswer?) -> Void) {
+    /// Sends a request to the agent of another member; nothing happens unless that agent runs when it arrives.
+    private func request(
+        _ from: Int, _ name: MemberName, _ arrive: @escaping (_ to: Int, _ life: Int, Agent) -> Void
+    ) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
         send(from: from, to: to) { [self] in
             guard let life = members[to].life, !life.isDead, !life.isFrozen, let agent = life.agent else { return }
-            let question = newQuestion(reply)
-            Task { @Sendable [number = life.number] in
-                let reading = await AgentBackend(agent: agent, parts: agent.parts).readServer()
-                answerPeer(number, to, from, agent.parts.status.current.with(reading), question)
-            }
+            arrive(to, life.number, agent)
         }
     }
 
-    private func newQuestion(_ reply: @escaping (PeerAnswer?) -> Void) -> Int {
-        lastQuestion += 1
-        questions[lastQuestion] = reply
-        return lastQuestion
+    /// `GET /patroni` of another member; there is no reply when anything on the way is broken.
+    func ask(_ from: Int, _ name: MemberName, _ reply: @escaping (PeerAnswer?) -> Void) {
+        request(from, name) { [self] to, life, agent in
+            lastQuestion += 1
+            let question = lastQuestion
+            questions[question] = reply
+            Task { @Sendable in
+                let reading = await AgentBackend(agent: agent, parts: agent.parts).readServer()
+                answerPeer(life, to, from, agent.parts.status.current.with(reading), question)
+            }
+        }
     }
 
     private func answerPeer(
@@ -142,40 +149,33 @@ extension World {
     /// `POST /failsafe` of another member, tried again every second until a reply arrives.
     func askFailsafe(
         _ from: Int, _ name: MemberName, _ notice: FailsafeNotice, until end: Moment,
-        _ reply: @escaping (FailsafeReply.Answer) -> Bool
+        _ reply: @escaping (FailsafeReply.Answer) -> Void
     ) {
-        guard let to = members.firstIndex(where: { $0.name == name }), now < end else { return }
+        guard members.contains(where: { $0.name == name }), now < end else { return }
         let attempt = Attempt()
         after(.seconds(1)) {
             if !attempt.isAnswered { self.askFailsafe(from, name, notice, until: end, reply) }
         }
-        send(from: from, to: to) { [self] in
-            guard let life = members[to].life, !life.isDead, !life.isFrozen, let agent = life.agent else { return }
+        request(from, name) { [self] to, life, agent in
             lastQuestion += 1
             let question = lastQuestion
             promises[question] = { answer in
                 attempt.isAnswered = true
-                _ = reply(answer)
+                reply(answer)
             }
-            Task { @Sendable [number = life.number] in
+            Task { @Sendable in
                 let answer = await agent.takeFailsafe(notice)
-                promise(number, to, from, answer, question)
+                promise(life, to, from, answer, question)
             }
         }
     }
 
     /// `GET /heartbeat` of another member.
-    func askWhomItHears(_ from: Int, _ name: MemberName, _ reply: @escaping (MemberName?) -> Void) {
-        guard let to = members.firstIndex(where: { $0.name == name }) else { return }
-        send(from: from, to: to) { [self] in
-            guard let life = members[to].life, !life.isDead, !life.isFrozen, let agent = life.agent else { return }
-            lastQuestion += 1
-            let question = lastQuestion
-            ears[question] = reply
-            Task { @Sendable [number = life.number] in
+    func askWhomItHears(_ from: Int, _ name: MemberName, _ reply: @escaping @Sendable (MemberName?) -> Void) {
+        request(from, name) { [self] to, life, agent in
+            Task { @Sendable in
                 let heard = await agent.heardLeader
-                guard let reply = ears.removeValue(forKey: question), !lives[number].isDead else { return }
-                send(from: to, to: from) { reply(heard) }
+                if !lives[life].isDead { send(from: to, to: from) { reply(heard) } }
             }
         }
     }
@@ -183,18 +183,12 @@ extension World {
     /// `POST /heartbeat` of another member.
     func sendHeartbeat(
         _ from: Int, _ name: MemberName, of leader: MemberName, on version: KeyVersion?,
-        _ reply: @escaping (HeartbeatAnswer?) -> Void
+        _ reply: @escaping @Sendable (HeartbeatAnswer?) -> Void
     ) {
-        guard let to = members.firstIndex(where: { $0.name == name }) else { return }
-        send(from: from, to: to) { [self] in
-            guard let life = members[to].life, !life.isDead, !life.isFrozen, let agent = life.agent else { return }
-            lastQuestion += 1
-            let question = lastQuestion
-            heartbeats[question] = reply
-            Task { @Sendable [number = life.number] in
+        request(from, name) { [self] to, life, agent in
+            Task { @Sendable in
                 let answer = await agent.takeHeartbeat(of: leader, on: version)
-                guard let reply = heartbeats.removeValue(forKey: question), !lives[number].isDead else { return }
-                send(from: to, to: from) { reply(answer) }
+                if !lives[life].isDead { send(from: to, to: from) { reply(answer) } }
             }
         }
     }
@@ -228,7 +222,7 @@ extension World {
     }
 
     /// Sends a message between members; nothing happens when it is lost.
-    func send(from: Int, to: Int, _ arrive: @escaping () -> Void) {
+    private func send(from: Int, to: Int, _ arrive: @escaping () -> Void) {
         guard network.isOpen(.member(from), .member(to)) else { return }
         let delay = chance.duration(.microseconds(200)...(.milliseconds(2)))
         after(delay + network.delay(.member(from), .member(to))) {
