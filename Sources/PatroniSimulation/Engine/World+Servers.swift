@@ -43,8 +43,6 @@ extension World {
         }
     }
 
-    func serverStarted(_ member: Int) { trace.note(now, .member(member), "started") }
-
     // MARK: copying
 
     /// pg_basebackup is a separate program: it continues when the agent dies.

@@ -198,6 +198,13 @@ final class World: @unchecked Sendable {
         await withUnsafeContinuation { ghosts.append($0) }
     }
 
+    /// Suspends the agent until `moment` of the world, or until its task is cancelled.
+    func sleep(_ life: Incarnation, until moment: Moment) async {
+        await waitUnlessCancelled(life, otherwise: ()) { number in
+            at(moment) { self.answer(life, number, ()) }
+        }
+    }
+
     /// Suspends the agent for `delay`; the rest of the world goes on.
     func pass(_ life: Incarnation, _ delay: Duration) async {
         await wait(life, otherwise: ()) { number in

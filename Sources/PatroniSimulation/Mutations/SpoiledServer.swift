@@ -24,9 +24,7 @@ struct SpoiledServer: ManagedServer {
     func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure) {
         let isRunning = inner.world.fleet[inner.id].hasPostmaster
         let names = spoil == .restartsWithoutNames && !isRunning ? .managed(nil) : names
-        var server = inner
-        server.isBelieving = spoil == .believesNames
-        try await server.setSynchronousNames(names, by: deadline)
+        try await inner.setSynchronousNames(names, by: deadline)
     }
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
@@ -65,9 +63,7 @@ struct SpoiledServer: ManagedServer {
 
     /// Runs `body` with a permission that is never cancelled and never expires.
     private func unasked(_ body: () async throws(JobFailure) -> Void) async throws(JobFailure) {
-        let result = await Permission.$current.withValue(Permission()) { () -> Result<Void, JobFailure> in
-            do throws(JobFailure) { return .success(try await body()) } catch { return .failure(error) }
-        }
+        let result = await Permission.$current.withValue(Permission()) { await Result.of(body) }
         try result.get()
     }
 

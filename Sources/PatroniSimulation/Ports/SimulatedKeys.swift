@@ -49,9 +49,7 @@ struct SimulatedKeys: KeyServer {
     private func leaveServer(_ own: Incarnation, by end: Moment) async {
         let server = own.link.server
         let patience = min(end, world.now + max(.seconds(1), (end - world.now) / StoreLink.servers))
-        await world.waitUnlessCancelled(own, otherwise: ()) { number in
-            world.at(patience) { [world] in world.answer(own, number, ()) }
-        }
+        await world.sleep(own, until: patience)
         if !Task.isCancelled { own.link.leave(server) }
     }
 

@@ -7,15 +7,11 @@ import PatroniPorts
 extension SimulatedServer {
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
         guard await pass(.seconds(1)...(.seconds(3))) else { throw JobFailure("called off") }
-        if world.members[member].isDiskStalled { throw JobFailure("initdb failed") }
+        if isStalled { throw JobFailure("initdb failed") }
         try model { fleet throws(ModelFailure) in try fleet.createDatabase(on: id, at: world.now) }
         try await start(.primary, timeout: .seconds(3600))
-        guard
-            await until(
-                SimulatedTime(world: world, life: life).now + .seconds(3600),
-                {
-                    world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster
-                }), world.fleet[id].phase == .primary
+        let isPrimary = { world.fleet[id].phase == .primary }
+        guard await until(time.now + .seconds(3600), { isPrimary() || !world.fleet[id].hasPostmaster }), isPrimary()
         else {
             throw JobFailure("PostgreSQL ended before it accepted writes; its own log tells why")
         }
@@ -51,10 +47,10 @@ extension SimulatedServer {
 
     /// The copy program continues when the agent dies, and ends when it is cancelled.
     private func copy(_ from: ServerID) async throws(JobFailure) {
-        if world.members[member].isDiskStalled { throw JobFailure("nothing can be written") }
+        if isStalled { throw JobFailure("nothing can be written") }
         try model { fleet throws(ModelFailure) in try fleet.beginCopy(on: id, at: world.now) }
         let copy = world.beginCopy(member, from: from)
-        let isEnded = await until(SimulatedTime(world: world, life: life).now + .seconds(36_000)) {
+        let isEnded = await until(time.now + .seconds(36_000)) {
             world.members[member].copy != copy
         }
         if own.isDead { throw JobFailure("the agent is gone") }
@@ -73,11 +69,9 @@ extension SimulatedServer {
 
     private func divergence(from other: ServerID?) async -> Divergence {
         guard await pass(.milliseconds(30)...(.milliseconds(300))), let other else { return .unknown("called off") }
-        if world.members[member].isDiskStalled { return .unknown("the control data can't be read") }
+        if isStalled { return .unknown("the control data can't be read") }
         let found = world.fleet.divergence(of: id, from: other, at: world.now)
-        world.trace.say(
-            world.now, .member(member),
-            "compared with \(world.fleet[other].name): \(JobOutcome.divergence(found).words)")
+        tell("compared with \(world.fleet[other].name): \(JobOutcome.divergence(found).words)")
         return found
     }
 
@@ -97,9 +91,9 @@ extension SimulatedServer {
 
     private func rewind(from other: ServerID?) async -> RewindOutcome {
         guard await pass(.seconds(1)...(.seconds(8))), let other else { return .cancelled }
-        if world.members[member].isDiskStalled { return .failed("nothing can be written", isFinal: false) }
+        if isStalled { return .failed("nothing can be written", isFinal: false) }
         let outcome = world.fleet.rewind(id, from: other, at: world.now)
-        world.trace.say(world.now, .member(member), "pg_rewind from \(world.fleet[other].name): \(outcome.words)")
+        tell("pg_rewind from \(world.fleet[other].name): \(outcome.words)")
         return outcome
     }
 }

@@ -33,11 +33,11 @@ extension SimulatedServer {
             try model { fleet throws(ModelFailure) in try fleet.setNames(nil, on: id, at: world.now) }
         }
         try model { fleet throws(ModelFailure) in try fleet.start(id, as: role, takes: takes, at: world.now) }
-        world.serverStarted(member)
+        world.trace.note(world.now, .member(member), "started")
         own.hasStartedServer = true
         let upstream = if case .standby(let server?) = role { " of \(world.fleet[server].name)" } else { "" }
         tell("PostgreSQL starts as a \(role == .primary ? "primary" : "standby")\(upstream)")
-        let deadline = SimulatedTime(world: world, life: life).now + timeout
+        let deadline = time.now + timeout
         _ = await until(deadline) {
             switch world.fleet[id].phase {
             case .starting: false
@@ -53,7 +53,7 @@ extension SimulatedServer {
     }
 
     private func endIfTooLate(isOpen: Bool) throws(JobFailure) {
-        let (permission, now) = (Permission.current, SimulatedTime(world: world, life: life).now)
+        let (permission, now) = (Permission.current, time.now)
         let isLate = permission.isPrimaryOver(at: now) || permission.isCalledOff && !isOpen
         guard permission.isPrimaryLimited, isLate, world.fleet[id].hasPostmaster else { return }
         tell("PostgreSQL became a primary too late and is killed")
@@ -71,8 +71,8 @@ extension SimulatedServer {
         tell("PostgreSQL is stopped, \(mode.rawValue)")
         world.fleet.stop(id, mode, takes: world.stopTime(), at: world.now)
         // An immediate stop doesn't wait for the disk.
-        if mode == .immediate, world.members[member].isDiskStalled, !world.fleet[id].isFrozen { world.putDown(member) }
-        let now = SimulatedTime(world: world, life: life).now
+        if mode == .immediate, isStalled, !world.fleet[id].isFrozen { world.putDown(member) }
+        let now = time.now
         let end = deadline ?? now + .seconds(100_000)
         // Stopped processes (SIGSTOP) obey no order; unless nothing is to be saved, they get some time to continue.
         let patience = mode == .immediate ? .milliseconds(250) : StopSupervision.patience
@@ -130,13 +130,13 @@ extension SimulatedServer {
     /// Each process gets its own signal, one after another, so two orders at the same time can mix.
     func hold() async {
         setHeld(true)
-        await world.pass(own, world.chance.duration(.microseconds(100)...(.milliseconds(5))))
+        await take(.microseconds(100)...(.milliseconds(5)))
         setHeld(true)
     }
 
     func goOn(before end: Moment?) async -> Bool {
-        await world.pass(own, world.chance.duration(.microseconds(100)...(.milliseconds(5))))
-        if let end, SimulatedTime(world: world, life: life).now >= end { return false }
+        await take(.microseconds(100)...(.milliseconds(5)))
+        if let end, time.now >= end { return false }
         setHeld(false)
         return true
     }
@@ -152,12 +152,12 @@ extension SimulatedServer {
 
     func answers(_ other: Member, by deadline: Moment) async -> Bool {
         guard let server = world.fleet.server(named: other.name) else { return false }
-        await world.pass(own, world.chance.duration(.microseconds(300)...(.milliseconds(3))))
+        await take(.microseconds(300)...(.milliseconds(3)))
         world.fleet.advance(to: world.now)
         if world.fleet.isReachable(server, from: id) { return true }
         // A closed port answers at once; otherwise the attempt lasts until the deadline.
         if world.fleet[server].hasPostmaster || !world.network.isOpen(.member(member), .member(server.index)) {
-            await SimulatedTime(world: world, life: life).sleep(until: deadline)
+            await time.sleep(until: deadline)
         }
         return false
     }

@@ -8,45 +8,42 @@ import PatroniPorts
 struct SimulatedServer: ManagedServer {
     let world: World
     let life: Int
-    /// A deliberate mistake: the configured names count, whether commits wait for them or not.
-    var isBelieving = false
 
     var own: Incarnation { world.lives[life] }
     var member: Int { own.member }
     var id: ServerID { ServerID(own.member) }
     var exits: AsyncStream<Void> { own.exits }
-    private var isStalled: Bool { world.members[member].isDiskStalled }
+    var time: SimulatedTime { SimulatedTime(world: world, life: life) }
+    var isStalled: Bool { world.members[member].isDiskStalled }
 
     func global(_ deadline: Moment) -> Moment { world.members[member].clock.global(deadline) }
 
     /// Waits a while; false when the task was cancelled meanwhile.
-    func pass(_ time: ClosedRange<Duration>) async -> Bool {
-        let delay = world.chance.duration(time)
-        await world.waitUnlessCancelled(own, otherwise: ()) { number in
-            world.after(delay) { world.answer(own, number, ()) }
-        }
+    func pass(_ span: ClosedRange<Duration>) async -> Bool {
+        let delay = world.chance.duration(span)
+        await world.sleep(own, until: world.now + delay)
         return !Task.isCancelled && !own.isDead
     }
 
+    /// Waits a while, even when the task is cancelled.
+    func take(_ span: ClosedRange<Duration>) async { await world.pass(own, world.chance.duration(span)) }
+
     /// Continues however long it takes: an operation that writes can't be cancelled, and the disk may stand still.
-    func work(_ time: ClosedRange<Duration>) async {
-        await world.pass(own, world.chance.duration(time))
+    func work(_ span: ClosedRange<Duration>) async {
+        await take(span)
         while isStalled, !own.isDead { await world.pass(own, .milliseconds(500)) }
     }
 
     /// Checks the task's permission right before a change.
     func ask(asPrimary: Bool = false) throws(JobFailure) {
         if own.isDead { throw JobFailure("the agent is gone") }
-        let now = SimulatedTime(world: world, life: life).now
-        if let refusal = Permission.current.refusal(at: now, asPrimary: asPrimary) { throw JobFailure(refusal) }
+        if let refusal = Permission.current.refusal(at: time.now, asPrimary: asPrimary) { throw JobFailure(refusal) }
     }
 
     /// An operation on the disk doesn't return while the disk stands still.
     private func untilDiskWorks() async {
         while isStalled, !own.isDead, !Task.isCancelled {
-            await world.waitUnlessCancelled(own, otherwise: ()) { number in
-                world.after(.milliseconds(500)) { world.answer(own, number, ()) }
-            }
+            await world.sleep(own, until: world.now + .milliseconds(500))
         }
     }
 
@@ -59,9 +56,7 @@ struct SimulatedServer: ManagedServer {
             if world.now >= end || Task.isCancelled { return false }
             let change = world.fleet.nextChange(of: id) ?? world.now + .milliseconds(200)
             let next = min(end, max(change, world.now + .milliseconds(1)))
-            await world.waitUnlessCancelled(own, otherwise: ()) { number in
-                world.at(next) { world.answer(own, number, ()) }
-            }
+            await world.sleep(own, until: next)
         }
         return false
     }
@@ -69,7 +64,7 @@ struct SimulatedServer: ManagedServer {
     // MARK: looking
 
     func look(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
-        await world.pass(own, world.chance.duration(.microseconds(300)...(.milliseconds(3))))
+        await take(.microseconds(300)...(.milliseconds(3)))
         await untilDiskWorks()
         world.fleet.advance(to: world.now)
         if world.fleet[id].hasPostmaster { own.knowsNames = true }
@@ -95,7 +90,7 @@ struct SimulatedServer: ManagedServer {
     }
 
     func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
-        await world.pass(own, world.chance.duration(.milliseconds(1)...(.milliseconds(8))))
+        await take(.milliseconds(1)...(.milliseconds(8)))
         if isStalled || own.isDead { return nil }
         world.fleet.advance(to: world.now)
         return world.fleet.shutdownCheckpoint(of: id)
@@ -109,7 +104,7 @@ struct SimulatedServer: ManagedServer {
 
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
         if isRefusing { return nil }
-        await world.pass(own, world.chance.duration(.milliseconds(1)...(.milliseconds(3))))
+        await take(.milliseconds(1)...(.milliseconds(3)))
         world.fleet.advance(to: world.now)
         return own.isDead ? nil : world.fleet.synchronousStatus(of: id)
     }
@@ -138,8 +133,8 @@ struct SimulatedServer: ManagedServer {
         if own.isDead { throw JobFailure("the agent is gone") }
         own.knowsNames = true
         if world.fleet[id].names != text { try await write(names: text) }
-        guard text?.isEmpty == false, world.fleet[id].hasPostmaster, !isBelieving else { return }
-        let end = SimulatedTime(world: world, life: life).now + .milliseconds(400)
+        guard text?.isEmpty == false, world.fleet[id].hasPostmaster, world.plan.spoil != .believesNames else { return }
+        let end = time.now + .milliseconds(400)
         if !(await until(min(deadline, end), { world.fleet.commitsWait(on: id) })) {
             throw JobFailure("the checkpointer is busy, and commits don't wait")
         }
@@ -151,11 +146,11 @@ struct SimulatedServer: ManagedServer {
         // Reports show the new names at once; each process of the server follows when it reads its files.
         let takes = world.chance.duration(.zero...(.milliseconds(80)))
         let busy = world.chance.chance(10) ? world.chance.duration(.seconds(1)...(.seconds(40))) : .zero
-        do throws(ModelFailure) {
-            try world.fleet.setNames(text, on: id, takes: takes, busy: busy, at: world.now)
-        } catch { throw JobFailure(error.description) }
+        try model { fleet throws(ModelFailure) in
+            try fleet.setNames(text, on: id, takes: takes, busy: busy, at: world.now)
+        }
         world.trace.note(world.now, .member(member), named: text ?? "")
-        world.trace.say(world.now, .member(member), "synchronous_standby_names = '\(text ?? "")'")
+        tell("synchronous_standby_names = '\(text ?? "")'")
         world.happened(.namesSet(member))
         if Self.isLooser(text, than: before) { world.happened(.namesLoosened(member)) }
         if world.fleet[id].hasPostmaster {

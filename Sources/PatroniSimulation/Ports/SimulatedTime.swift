@@ -33,8 +33,6 @@ struct SimulatedTime: TimeSource {
         }
         let end = world.members[own.member].clock.global(deadline)
         if end <= world.now { return }
-        await world.waitUnlessCancelled(own, otherwise: ()) { number in
-            world.at(end) { world.answer(own, number, ()) }
-        }
+        await world.sleep(own, until: end)
     }
 }
