@@ -18,23 +18,13 @@ struct SimulatedHost: AgentHost {
     }
 
     func remember(_ copy: ConfigurationKeeper.Copy, by deadline: Moment, time: any TimeSource) async -> String? {
-        let own = world.lives[life]
-        await world.pass(own, .milliseconds(3))
-        if own.isDead { return "the agent is gone" }
-        if world.members[own.member].isDiskStalled { return "the disk does not answer" }
-        world.members[own.member].rememberedConfiguration = (try? JSON.parse(copy.text))?.object
-        return nil
+        await write { $0.rememberedConfiguration = (try? JSON.parse(copy.text))?.object }
     }
 
     func keep(
         _ seal: Seal, of member: MemberName, in directory: String, by deadline: Moment, time: any TimeSource
     ) async -> String? {
-        let own = world.lives[life]
-        await world.pass(own, .milliseconds(3))
-        if own.isDead { return "the agent is gone" }
-        if world.members[own.member].isDiskStalled { return "the disk does not answer" }
-        world.members[own.member].seal = seal
-        return nil
+        await write { $0.seal = seal }
     }
 
     func keptSeal(of member: MemberName, in directory: String) async -> Seal? {
@@ -42,17 +32,34 @@ struct SimulatedHost: AgentHost {
     }
 
     func noteOthers(in directory: String, by deadline: Moment, time: any TimeSource) async -> String? {
-        let own = world.lives[life]
-        await world.pass(own, .milliseconds(3))
-        if own.isDead { return "the agent is gone" }
-        if world.members[own.member].isDiskStalled { return "the disk does not answer" }
-        world.members[own.member].hasHadOthers = true
-        return nil
+        await write { $0.hasHadOthers = true }
     }
 
     func hasHadOthers(in directory: String) async -> Bool { world.members[world.lives[life].member].hasHadOthers }
 
+    /// Writes down the lease for the next agent, on the member's own clock.
+    func keep(_ note: LeaseNote?, in directory: String, by deadline: Moment, time: any TimeSource) async -> Bool {
+        let own = world.lives[life]
+        if own.isDead || world.members[own.member].isDiskStalled { return false }
+        world.members[own.member].leaseNote = note
+        return true
+    }
+
+    func keptLease(of member: MemberName, in directory: String) async -> LeaseNote? {
+        world.members[world.lives[life].member].leaseNote
+    }
+
     func configureLog(_ options: LogOptions) {}
+
+    /// Writes a file beside the data; returns why that failed.
+    private func write(_ change: (inout SimulatedMember) -> Void) async -> String? {
+        let own = world.lives[life]
+        await world.pass(own, .milliseconds(3))
+        if own.isDead { return "the agent is gone" }
+        if world.members[own.member].isDiskStalled { return "the disk does not answer" }
+        change(&world.members[own.member])
+        return nil
+    }
 }
 
 /// Callbacks that do nothing.
