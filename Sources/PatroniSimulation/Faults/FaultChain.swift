@@ -25,6 +25,11 @@ struct FaultChain {
 }
 
 extension FaultChain.Link {
+    /// A fault that begins `delay` after the previous link.
+    init(_ fault: Fault, after delay: Duration = .zero, for span: Duration) {
+        self.init(wait: .delay(delay), fault: fault, lasts: span)
+    }
+
     /// The link with members in place of roles.
     func cast(_ member: (Int) -> Int) -> Self {
         var link = self
@@ -100,18 +105,12 @@ extension FaultChain {
         switch source.below(3) {
         case 0:
             // The primary's PostgreSQL stands still, and nothing else is wrong.
-            return [
-                Link(
-                    wait: .delay(.zero), fault: .serverFreeze(0), lasts: source.duration(.seconds(60)...(.seconds(200)))
-                )
-            ]
+            return [Link(.serverFreeze(0), for: source.duration(.seconds(60)...(.seconds(200))))]
         case 1:
             // The next leader fails right after it has begun to lead.
             let moment: Happening = source.pick([.acquired(1), .promotionTold(1), .promoted(1)])
             return [
-                Link(
-                    wait: .delay(.zero), fault: silenced(&source, 0),
-                    lasts: source.duration(.seconds(20)...(.seconds(90)))),
+                Link(silenced(&source, 0), for: source.duration(.seconds(20)...(.seconds(90)))),
                 Link(
                     wait: .until(moment, source.duration(.zero...(.seconds(1)))), fault: silenced(&source, 1),
                     lasts: source.duration(.seconds(20)...(.seconds(90)))),
@@ -123,7 +122,7 @@ extension FaultChain {
     /// The primary crashes, comes back, and is silenced.
     private static func drawReturn(_ source: inout RandomSource) -> [Link] {
         [
-            Link(wait: .delay(.zero), fault: .serverCrash(0), lasts: .seconds(1)),
+            Link(.serverCrash(0), for: .seconds(1)),
             Link(
                 wait: .until(.started(0), source.duration(.zero...(.seconds(2)))), fault: silenced(&source, 0),
                 lasts: source.duration(.seconds(30)...(.seconds(100)))),
@@ -137,16 +136,16 @@ extension FaultChain {
         case 0:
             // A synchronous standby is lost; the primary fails as soon as its commits no longer wait for it.
             return [
-                Link(wait: .delay(.zero), fault: gone, lasts: source.duration(.seconds(15)...(.seconds(60)))),
+                Link(gone, for: source.duration(.seconds(15)...(.seconds(60)))),
                 Link(wait: .until(.namesLoosened(0), .zero), fault: silenced(&source, 0), lasts: source.duration(long)),
             ]
         case 1:
             // The primary chooses a synchronous standby that no longer receives WAL.
             return [
-                Link(wait: .delay(.zero), fault: .peersCut(2), lasts: source.duration(.seconds(30)...(.seconds(90)))),
+                Link(.peersCut(2), for: source.duration(.seconds(30)...(.seconds(90)))),
                 Link(
-                    wait: .delay(source.duration(.seconds(2)...(.seconds(20)))), fault: .nodeCrash(1),
-                    lasts: source.duration(.seconds(60)...(.seconds(150)))),
+                    .nodeCrash(1), after: source.duration(.seconds(2)...(.seconds(20))),
+                    for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
                     wait: .until(.syncGrown(0), source.duration(.zero...(.seconds(1)))), fault: silenced(&source, 0),
                     lasts: source.duration(long)),
@@ -155,13 +154,13 @@ extension FaultChain {
         default:
             // The order that names a new synchronous standby takes effect long after that standby is gone again.
             return [
-                Link(wait: .delay(.zero), fault: .nodeCrash(1), lasts: source.duration(.seconds(60)...(.seconds(150)))),
+                Link(.nodeCrash(1), for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
                     wait: .until(.namesSet(0), .zero),
                     fault: .strayWrites(0, source.duration(.seconds(5)...(.seconds(25)))), lasts: .seconds(3)),
                 Link(
-                    wait: .delay(source.duration(.milliseconds(200)...(.seconds(4)))), fault: .nodeCrash(2),
-                    lasts: source.duration(.seconds(30)...(.seconds(80)))),
+                    .nodeCrash(2), after: source.duration(.milliseconds(200)...(.seconds(4))),
+                    for: source.duration(.seconds(30)...(.seconds(80)))),
                 Link(wait: .until(.syncGrown(0), .zero), fault: silenced(&source, 0), lasts: source.duration(long)),
             ]
         }
@@ -174,19 +173,15 @@ extension FaultChain {
             source.chance(50)
             ? [
                 // One standby is behind when the primary's machine dies.
-                Link(
-                    wait: .delay(.zero), fault: .oneWay(from: 0, to: source.pick([1, 2])),
-                    lasts: source.duration(.seconds(2)...(.seconds(8)))),
-                Link(
-                    wait: .delay(source.duration(.milliseconds(200)...(.seconds(3)))), fault: .nodeCrash(0), lasts: long
-                ),
+                Link(.oneWay(from: 0, to: source.pick([1, 2])), for: source.duration(.seconds(2)...(.seconds(8)))),
+                Link(.nodeCrash(0), after: source.duration(.milliseconds(200)...(.seconds(3))), for: long),
             ]
             : [
                 // The agent can't hold the primary's writes, and the primary is back just when the others have given it up.
-                Link(wait: .delay(.zero), fault: source.pick([.agentFreeze(0), .agentCrash(0)]), lasts: long),
+                Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: long),
                 Link(
-                    wait: .delay(source.duration(.zero...(.milliseconds(500)))), fault: .isolation(0),
-                    lasts: source.duration(.seconds(2)...(.milliseconds(3500)))),
+                    .isolation(0), after: source.duration(.zero...(.milliseconds(500))),
+                    for: source.duration(.seconds(2)...(.milliseconds(3500)))),
             ]
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
@@ -198,8 +193,8 @@ extension FaultChain {
         return FaultChain(
             start: source.duration(.seconds(40)...busy),
             links: [
-                Link(wait: .delay(.zero), fault: .deafToPeers(0), lasts: span + .seconds(1)),
-                Link(wait: .delay(span), fault: .isolation(0), lasts: source.duration(.seconds(10)...(.seconds(60)))),
+                Link(.deafToPeers(0), for: span + .seconds(1)),
+                Link(.isolation(0), after: span, for: source.duration(.seconds(10)...(.seconds(60)))),
             ])
     }
 
@@ -208,9 +203,9 @@ extension FaultChain {
     static func drawHungServer(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let (isLeaders, span) = (source.chance(80), source.duration(.seconds(40)...(.seconds(200))))
         let hang = Fault.hungStoreServer(ofLeader: isLeaders, led: source.chance(60))
-        var links = [Link(wait: .delay(.zero), fault: hang, lasts: span)]
+        var links = [Link(hang, for: span)]
         if isLeaders, source.chance(70) {
-            links.append(Link(wait: .delay(source.duration(.zero...(.seconds(20)))), fault: .peersCut(0), lasts: span))
+            links.append(Link(.peersCut(0), after: source.duration(.zero...(.seconds(20))), for: span))
         }
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
@@ -225,10 +220,9 @@ extension FaultChain {
             .nodeFreeze(0), .agentCrash(0), .slowNetwork(0, .seconds(2)), .isolation(0),
         ])
         return [
-            Link(wait: .delay(.zero), fault: .storeOutage(isForgiving: source.chance(50)), lasts: outage),
+            Link(.storeOutage(isForgiving: source.chance(50)), for: outage),
             Link(
-                wait: .delay(source.duration(.seconds(1)...rest)), fault: second,
-                lasts: source.duration(.seconds(10)...(.seconds(60)))),
+                second, after: source.duration(.seconds(1)...rest), for: source.duration(.seconds(10)...(.seconds(60)))),
         ]
     }
 }

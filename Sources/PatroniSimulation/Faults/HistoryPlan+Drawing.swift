@@ -38,7 +38,7 @@ extension HistoryPlan {
         }
         if theme == .sealing, sealing.chance(70) { chain = FaultChain.drawUnheard(&sealing, busy: busy) }
         for _ in 0..<(2 + source.below(8)) { faults.append(Self.drawFault(&source, count, busy: busy, ends: healed)) }
-        drawHungServer(seed, busy: busy)
+        drawHungServer(busy: busy)
         drawHardTimes(busy: busy)
         faults.sort { $0.start < $1.start }
         let wishes = theme == .pause ? 4 : source.chance(60) ? source.below(5) : 0
@@ -58,7 +58,7 @@ extension HistoryPlan {
 
     /// Drawn for every seventh history, from a separate random source. A client of that server notices the fault when
     /// it writes, so often the application writes nothing.
-    private mutating func drawHungServer(_ seed: UInt64, busy: Duration) {
+    private mutating func drawHungServer(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x1F83_D9AB_FB41_BD6B)
         guard source.chance(15) else { return }
         isIdle = source.chance(60)

@@ -40,43 +40,40 @@ extension FaultChain {
     {
         let long = source.duration(.seconds(30)...(.seconds(100)))
         let about = source.duration((silence - .seconds(1))...(silence + .milliseconds(1500)))
-        func link(_ fault: Fault, after delay: Duration = .zero, for span: Duration) -> Link {
-            Link(wait: .delay(delay), fault: fault, lasts: span)
-        }
         let links: [Link] =
             switch source.below(6) {
             // The primary is back just when the others have given it up.
-            case 0: [link(source.pick([.isolation(0), .nodeFreeze(0), .peersCut(0)]), for: about)]
+            case 0: [Link(source.pick([.isolation(0), .nodeFreeze(0), .peersCut(0)]), for: about)]
             // The agent can't hold the writes, and no standby can see that PostgreSQL lives.
             case 1:
                 [
-                    link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: source.pick([about, long])),
-                    link(.isolation(0), after: source.duration(.zero...silence), for: long),
+                    Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: source.pick([about, long])),
+                    Link(.isolation(0), after: source.duration(.zero...silence), for: long),
                 ]
             // The takeover is slow, and the primary's own write of the list is quicker.
             case 2:
                 [
-                    link(.slowNetwork(1, source.duration(.milliseconds(100)...(.seconds(1)))), for: long),
-                    link(.isolation(0), for: about), link(.peersCut(0), for: long),
+                    Link(.slowNetwork(1, source.duration(.milliseconds(100)...(.seconds(1)))), for: long),
+                    Link(.isolation(0), for: about), Link(.peersCut(0), for: long),
                 ]
             // The takeover arrives when another member has been elected.
             case 3:
                 [
-                    link(.strayWrites(1, source.duration(.seconds(5)...(.seconds(30)))), for: long),
-                    link(.peersCut(2), for: silence + .seconds(5)), link(.nodeCrash(0), after: silence, for: long),
+                    Link(.strayWrites(1, source.duration(.seconds(5)...(.seconds(30)))), for: long),
+                    Link(.peersCut(2), for: silence + .seconds(5)), Link(.nodeCrash(0), after: silence, for: long),
                 ]
             // The standbys fall behind, and then the primary's machine dies.
             case 4:
                 [
-                    link(.serverFreeze(1), for: .seconds(25)),
-                    link(.serverFreeze(2), after: .seconds(5), for: .seconds(20)),
-                    link(.nodeCrash(0), after: source.duration(.seconds(15)...(.seconds(20))), for: long),
+                    Link(.serverFreeze(1), for: .seconds(25)),
+                    Link(.serverFreeze(2), after: .seconds(5), for: .seconds(20)),
+                    Link(.nodeCrash(0), after: source.duration(.seconds(15)...(.seconds(20))), for: long),
                 ]
             // A successor falls silent while the store can't be told.
             default:
                 [
-                    link(.storeCut(0), for: source.duration(.seconds(2)...(.seconds(15)))),
-                    link(.oneWay(from: 0, to: 1), for: long), link(.peersCut(1), for: long),
+                    Link(.storeCut(0), for: source.duration(.seconds(2)...(.seconds(15)))),
+                    Link(.oneWay(from: 0, to: 1), for: long), Link(.peersCut(1), for: long),
                 ]
             }
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)

@@ -51,8 +51,7 @@ extension World {
             setServerFrozen(member, isOn)
         case .isolation(let member): setUnreachable(member, isOn)
         case .oneWay(let from, let to): setBlocked([(.member(from), .member(to))], isOn)
-        case .storeCut(let member):
-            setBlocked([(.member(member), .store), (.store, .member(member))], isOn)
+        case .storeCut(let member): setBlocked(storePair(member), isOn)
         case .deafToStore(let member): setBlocked([(.store, .member(member))], isOn)
         case .peersCut(let member): setBlocked(pairs(member), isOn)
         case .deafToPeers(let member):
@@ -147,9 +146,10 @@ extension World {
         }
     }
 
+    private func storePair(_ member: Int) -> [(Node, Node)] { [(.member(member), .store), (.store, .member(member))] }
+
     private func setUnreachable(_ member: Int, _ isOn: Bool) {
-        setBlocked(
-            pairs(member) + [(.member(member), .store), (.store, .member(member))] + remotePair(member), isOn)
+        setBlocked(pairs(member) + storePair(member) + remotePair(member), isOn)
     }
 
     private func setBlocked(_ ways: [(Node, Node)], _ isOn: Bool) {
@@ -161,7 +161,7 @@ extension World {
     }
 
     private func setSlow(_ member: Int, _ extra: Duration) {
-        for (from, to) in pairs(member) + [(.member(member), .store), (.store, .member(member))] {
+        for (from, to) in pairs(member) + storePair(member) {
             network.slow(from, to, by: extra)
             applyLink(from, to)
         }
