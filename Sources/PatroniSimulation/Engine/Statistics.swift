@@ -10,19 +10,13 @@ struct Statistics {
     var jobs = 0
     var faults = 0
     var commands = 0
-    var happenings = 0
-    var healings = 0
     var halts = 0
     var copies = 0
     var fencings = 0
     var promotions = 0
-    /// Dead agents that did not end.
-    var ghostsLeft = 0
     var hash: UInt64 = 0
     /// The longest time from the end of all faults until one member led and all others followed.
     var longestHealing: Duration = .zero
-    /// By name: how often the rule decided or acted.
-    var rules: [String: Int] = [:]
 
     mutating func add(_ other: Statistics) {
         histories += other.histories
@@ -32,15 +26,11 @@ struct Statistics {
         jobs += other.jobs
         faults += other.faults
         commands += other.commands
-        happenings += other.happenings
-        healings += other.healings
         halts += other.halts
         copies += other.copies
         fencings += other.fencings
         promotions += other.promotions
-        ghostsLeft += other.ghostsLeft
         hash ^= other.hash
         longestHealing = max(longestHealing, other.longestHealing)
-        rules.merge(other.rules) { $0 + $1 }
     }
 }

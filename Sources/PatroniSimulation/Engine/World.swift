@@ -123,7 +123,6 @@ final class World: @unchecked Sendable {
 
     /// An event that an ambush can wait for has happened.
     func happened(_ what: Happening) {
-        statistics.happenings += 1
         guard !ambushes.isEmpty else { return }
         let due = ambushes.filter { $0.on == what }
         guard !due.isEmpty else { return }
@@ -191,7 +190,6 @@ final class World: @unchecked Sendable {
         life.ghostSteps += 1
         if life.ghostSteps > 20_000 {
             // It waits for an event that only a living agent would cause: it is left suspended.
-            statistics.ghostsLeft += 1
             await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
         }
         // Task.yield() would leave the thread, because it bypasses the executor's hook.
@@ -228,5 +226,4 @@ enum Happening: Hashable {
     /// Commits wait for fewer standbys than before, or for others.
     case namesLoosened(Int)
     case started(Int)
-    case bootstrapped(Int)
 }

@@ -80,7 +80,6 @@ extension Happening {
         case .namesSet(let part): .namesSet(member(part))
         case .namesLoosened(let part): .namesLoosened(member(part))
         case .started(let part): .started(member(part))
-        case .bootstrapped(let part): .bootstrapped(member(part))
         }
     }
 }

@@ -200,7 +200,6 @@ extension World {
             for request in held { request() }
         }
         change { _ in }
-        planExpiry()
         resumeWatches()
     }
 
@@ -209,7 +208,6 @@ extension World {
     /// Faults have ended by themselves; the operator now reverts operators' changes.
     private func heal() {
         ambushes = []
-        statistics.healings += 1
         trace.note(now, .world, "healed")
         trace.say(now, .world, "from now on everything works")
         for index in members.indices {

@@ -15,7 +15,6 @@ extension SimulatedServer {
         else {
             throw JobFailure("PostgreSQL ended before it accepted writes; its own log tells why")
         }
-        world.happened(.bootstrapped(member))
     }
 
     func setAsideFailedBootstrap() async {

@@ -137,7 +137,7 @@ extension ModelFleet {
         }
         guard servers[index].phase == .stopped else { return nil }
         if let position = LocalPosition(controlData(of: files)) { return position }
-        guard settings.allowsRewind, recoverAlone(index) else { return nil }
+        guard recoverAlone(index) else { return nil }
         return servers[index].files.flatMap { LocalPosition(controlData(of: $0)) }
     }
 
@@ -163,7 +163,7 @@ extension ModelFleet {
             systemIdentifier: files.identifier, state: isUnstarted ? .startingUp : files.state,
             timeline: files.checkpointTimeline,
             checkpoint: files.checkpoint, minimumRecoveryEnd: files.minimumRecoveryEnd,
-            minimumRecoveryTimeline: files.minimumRecoveryTimeline, allowsRewind: settings.allowsRewind)
+            minimumRecoveryTimeline: files.minimumRecoveryTimeline, allowsRewind: true)
     }
 
     // MARK: rewinding
@@ -180,7 +180,7 @@ extension ModelFleet {
         if servers[index].files?.state.isUnclean == true, !recoverAlone(index) {
             return .failed("crash recovery in single user mode failed", isFinal: true)
         }
-        guard let mine = servers[index].files, mine.identifier == theirs.identifier, settings.allowsRewind else {
+        guard let mine = servers[index].files, mine.identifier == theirs.identifier else {
             return .failed("pg_rewind can't be used on this server", isFinal: true)
         }
         guard servers[index].isWorking, servers[leader.index].isWorking else {
@@ -198,7 +198,7 @@ extension ModelFleet {
         }
         if mine.log.apparentCommonEnd(with: theirs.log) > mine.log.commonEnd(with: theirs.log) {
             // pg_rewind would have kept data that the leader never had.
-            mixings.append(ModelMixing(standby: id, upstream: leader, at: Moment(nanoseconds: now)))
+            mixings.append(ModelMixing(standby: id, upstream: leader))
         }
         var files = theirs
         files.hasBackupLabel = true

@@ -7,7 +7,6 @@ package struct ModelStream: Sendable, Hashable {
     package var name: MemberName
     package var isStreaming: Bool
     package var syncState: String
-    package var syncPriority: Int
     package var flushed: LSN
     package var replayed: LSN
 }
@@ -51,7 +50,7 @@ extension ModelFleet {
         return zip(server.senders, words).map { sender, word in
             ModelStream(
                 name: servers[sender.standby].name, isStreaming: sender.isStreaming, syncState: word,
-                syncPriority: server.rule.rank(sender), flushed: sender.flushed, replayed: sender.replayed)
+                flushed: sender.flushed, replayed: sender.replayed)
         }
     }
 
@@ -66,9 +65,6 @@ extension ModelFleet {
                     flushed: $0.flushed, replayed: $0.replayed)
             })
     }
-
-    /// The last value of synchronous_standby_names, whether the server runs or not.
-    package func names(on id: ServerID) -> String? { servers[id.index].names }
 
     package func slotPositions(of id: ServerID) -> [String: LSN] {
         let server = servers[id.index]

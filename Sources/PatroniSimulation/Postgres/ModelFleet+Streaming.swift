@@ -52,8 +52,7 @@ extension ModelFleet {
             let theirs = servers[source].files,
             mine.log.end >= servers[source].keptFrom, mine.log.looksLikeBeginning(of: theirs.log)
         else { return false }
-        if !mine.log.isBeginning(of: theirs.log) { return !isKnown(mixingOf: index, with: source) }
-        return !settings.needsSlots || servers[source].slots.contains { $0.owner == index }
+        return mine.log.isBeginning(of: theirs.log) || !isKnown(mixingOf: index, with: source)
     }
 
     private func isKnown(mixingOf index: Int, with source: Int) -> Bool {
@@ -72,8 +71,7 @@ extension ModelFleet {
             servers[index].files?.log = mine.log
         }
         guard mine.log.isBeginning(of: theirs.log) else {
-            mixings.append(
-                ModelMixing(standby: ServerID(index), upstream: ServerID(source), at: Moment(nanoseconds: now)))
+            mixings.append(ModelMixing(standby: ServerID(index), upstream: ServerID(source)))
             return
         }
         connections += 1

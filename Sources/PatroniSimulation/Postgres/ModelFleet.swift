@@ -223,5 +223,4 @@ package struct LostCommits: Sendable, Hashable {
 package struct ModelMixing: Sendable, Hashable {
     package var standby: ServerID
     package var upstream: ServerID
-    package var at: Moment
 }

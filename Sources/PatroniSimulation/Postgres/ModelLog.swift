@@ -20,8 +20,8 @@ package struct ModelLog: Sendable, Hashable {
     /// Never empty; each branch begins where the one before it ends.
     package private(set) var branches: [Branch]
 
-    package init(writer: ModelWriter, timeline: Timeline = Timeline(1), start: LSN) {
-        branches = [Branch(writer: writer, timeline: timeline, start: start, end: start)]
+    package init(writer: ModelWriter, start: LSN) {
+        branches = [Branch(writer: writer, timeline: Timeline(1), start: start, end: start)]
     }
 
     private var last: Int { branches.count - 1 }

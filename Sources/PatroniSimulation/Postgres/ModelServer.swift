@@ -23,10 +23,6 @@ package struct ModelSettings: Sendable {
     package var silenceLimit: Duration = .seconds(60)
     /// wal_keep_size.
     package var keptLog: UInt64 = 128 << 20
-    /// A standby streams only through a slot of its name.
-    package var needsSlots = false
-    /// wal_log_hints or checksums are on.
-    package var allowsRewind = true
     package var version = 150_018
 
     package init() {}

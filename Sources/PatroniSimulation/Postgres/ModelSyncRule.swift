@@ -57,10 +57,6 @@ struct ModelSyncRule: Sendable, Equatable {
         }
     }
 
-    func rank(_ sender: ModelSender) -> Int {
-        isNobody ? 0 : method == .any ? min(ranks[sender.standby], 1) : ranks[sender.standby]
-    }
-
     private static func first(_ count: Int, of ranks: [Int]) -> ArraySlice<Int> {
         ranks.indices.sorted { (ranks[$0], $0) < (ranks[$1], $1) }.prefix(count)
     }

@@ -70,7 +70,7 @@ extension World {
 
     /// Sessions expire by themselves, not only when a request comes. One alarm is enough; if it rings too early, it is
     /// set again.
-    func planExpiry() {
+    private func planExpiry() {
         guard let next = store.nextExpiry, nextExpiry == nil || next < nextExpiry ?? next else { return }
         nextExpiry = next
         at(next) { self.expireSessions(planned: next) }
