@@ -13,11 +13,9 @@ struct Standstill {
 
     /// The leader that has had enough time to give way.
     mutating func look(_ world: World) -> MemberName? {
-        guard let member = world.members.first(where: { $0.reasonsOfServerToBeFrozen > 0 }) else {
-            since = nil
-            return nil
-        }
-        guard isStandstill(member, world), isElseWell(member, world), hasSuccessor(member, world) else {
+        guard let member = world.members.first(where: { $0.reasonsOfServerToBeFrozen > 0 }),
+            isStandstill(member, world), isElseWell(member, world), hasSuccessor(member, world)
+        else {
             since = nil
             return nil
         }

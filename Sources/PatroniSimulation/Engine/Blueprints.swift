@@ -9,6 +9,7 @@ final class Blueprints {
     /// By content: the configurations of members' files alone. Few of them differ.
     private var files: [String: EffectiveConfiguration] = [:]
     private let loader = ConfigurationLoader(path: nil, environment: [:])
+    private let place = ProcessPlace(home: "/nowhere", workingDirectory: "/nowhere")
 
     func tree(_ plan: HistoryPlan, _ member: Int, tags: JSONObject) -> JSONObject {
         let name = SimulatedMember.name(member).text
@@ -34,7 +35,7 @@ final class Blueprints {
         if let known = keepers[key] { return known }
         let loaded = LocalConfiguration(values: tree(plan, member, tags: tags))
         let made = try? ConfigurationKeeper(
-            loader: loader, loaded: loaded, at: ProcessPlace(home: "/nowhere", workingDirectory: "/nowhere"),
+            loader: loader, loaded: loaded, at: place,
             alone: file(plan, member, tags, loaded.values),
             findCopy: { _ in copy })
         if keepers.count > 2000 { keepers = [:] }
@@ -46,10 +47,7 @@ final class Blueprints {
         _ plan: HistoryPlan, _ member: Int, _ tags: JSONObject, _ tree: JSONObject
     ) -> EffectiveConfiguration? {
         let key = "\(member) \(tags.text())"
-        var file =
-            files[key]
-            ?? (try? EffectiveConfiguration(
-                local: tree, dynamic: [:], at: ProcessPlace(home: "/nowhere", workingDirectory: "/nowhere")))
+        var file = files[key] ?? (try? EffectiveConfiguration(local: tree, dynamic: [:], at: place))
         files[key] = file
         file?.agent.bootstrap?.dcs = plan.dynamic
         return file

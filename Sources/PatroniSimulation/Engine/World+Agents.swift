@@ -53,7 +53,7 @@ extension World {
         trace.note(now, .member(life.member), "agent ended")
         trace.say(now, .member(life.member), "the agent has ended: \(end)")
         if case .halted = end { statistics.halts += 1 }
-        life.die(at: world(life))
+        life.die(at: localTime(of: life))
         members[life.member].life = nil
         // The service manager starts it again; after an operator's stop the agent waits for the operator.
         switch end {
@@ -67,12 +67,12 @@ extension World {
         guard !life.isDead else { return }
         trace.note(now, .member(life.member), "agent dies")
         trace.say(now, .member(life.member), "the agent dies")
-        life.die(at: world(life))
+        life.die(at: localTime(of: life))
         if members[life.member].life === life { members[life.member].life = nil }
         if let agent = life.agent { Task { @Sendable in await agent.requestShutdown() } }
     }
 
-    private func world(_ life: Incarnation) -> Moment { members[life.member].clock.local(now) }
+    private func localTime(of life: Incarnation) -> Moment { members[life.member].clock.local(now) }
 
     /// The operator stops the agent, as systemd does.
     func stopAgent(_ index: Int, startAfter delay: Duration) {

@@ -205,7 +205,7 @@ extension World {
 
     // MARK: the end of all faults
 
-    /// Faults have ended by themselves; the operator now reverts operators' changes.
+    /// Faults have ended by themselves; now the operator reverts tags and maintenance mode.
     private func heal() {
         ambushes = []
         trace.note(now, .world, "healed")

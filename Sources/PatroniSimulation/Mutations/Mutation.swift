@@ -267,4 +267,28 @@ extension Mutation {
             "race-never-ends", "A standby leader takes what it has reported itself for another leader's.", .standby,
             [.standbyLeader], within: 200, .spoil(.raceNeverEnds)),
     ]
+
+    /// Mistakes in sealed failover where commits don't wait for standbys.
+    private static let successors: [Mutation] = [
+        Mutation(
+            "drops-successors-alone", "A leader goes on without a silent successor that the store still lists.",
+            .successors, [.oneWriter], within: 2000, .spoil(.dropsSuccessorsAlone)),
+        Mutation(
+            "succeeds-on-any-list", "A successor takes over although the leader has written a newer list.", .successors,
+            [.oneWriter], within: 2000, .spoil(.succeedsOnAnyList)),
+        Mutation(
+            "fences-by-lease-alone", "The fencer lets a primary without an agent outlive its successors' promises.",
+            .successors, [.oneWriter], within: 2000, .spoil(.fencesByLeaseAlone)),
+        Mutation(
+            "successor-far-behind", "A successor takes over whatever it lacks.", .successors, [.boundedLoss],
+            within: 2000, .withoutRules(["sealed-failover/too-far-behind"])),
+    ]
+
+    /// Mistakes in the handling of the store's own servers.
+    private static let store: [Mutation] = [
+        Mutation(
+            "hears-one-server",
+            "A leader takes a renewal for good that one server of the store has answered, whatever the majority says.",
+            .asynchronous, [.oneWriter], within: 2000, .spoil(.hearsOneServer))
+    ]
 }

@@ -145,29 +145,30 @@ struct SimulatedStream {
     /// When the last message on its way arrives.
     var arrives = Moment(nanoseconds: 0)
     private var heard: [KeyMessage] = []
-    private var ear: Int?
+    /// The ticket of a waiting reader.
+    private var reader: Int?
 
     mutating func begin(at server: Int) -> Int {
         number += 1
         self.server = server
-        (isOpen, isStuck, heard, ear) = (true, false, [], nil)
+        (isOpen, isStuck, heard, reader) = (true, false, [], nil)
         return number
     }
 
     /// Adds messages; returns the ticket of a waiting reader.
     mutating func hear(_ messages: [KeyMessage]) -> Int? {
         heard += messages
-        return ear.take()
+        return reader.take()
     }
 
     /// Closes the connection; returns the ticket of a waiting reader.
     mutating func end() -> Int? {
         isOpen = false
-        return ear.take()
+        return reader.take()
     }
 
     mutating func next() -> KeyMessage? { heard.isEmpty ? nil : heard.removeFirst() }
-    mutating func listen(_ ticket: Int) { ear = ticket }
+    mutating func listen(_ ticket: Int) { reader = ticket }
 }
 
 extension World {

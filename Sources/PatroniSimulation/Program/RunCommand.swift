@@ -73,12 +73,12 @@ final class Batch: Sendable {
         let blueprints = Blueprints()
         while let name = take() {
             let result = History.run(HistoryPlan(seed: name.seed, mode: name.mode), blueprints: blueprints)
+            let isKnown = OnceFailed.open.contains(name)
             state.withLock { state in
                 state.total.add(result.statistics)
-                if result.violation != nil, !OnceFailed.open.contains(name) { state.violations += 1 }
+                if result.violation != nil, !isKnown { state.violations += 1 }
             }
             guard let violation = result.violation else { continue }
-            let isKnown = OnceFailed.open.contains(name)
             Output.line(isKnown ? "known, and still to be mended: \(violation.text(name))" : violation.text(name))
         }
     }
