@@ -32,7 +32,7 @@ enum BinaryJSON {
             entries.append(Entry(kind: word >> 28 & 7, range: data + position..<data + end))
             position = end
         }
-        func value(_ entry: Entry) -> String? { text(of: entry, bytes, data, depth) }
+        func value(_ entry: Entry) -> String? { text(of: entry, bytes, depth) }
         if isObject {
             var parts: [String] = []
             for (key, entry) in zip(entries.prefix(count), entries.dropFirst(count)) {
@@ -47,7 +47,7 @@ enum BinaryJSON {
         return header & 0x1000_0000 != 0 ? values.first : "[" + values.joined(separator: ", ") + "]"
     }
 
-    private static func text(of entry: Entry, _ bytes: [UInt8], _ data: Int, _ depth: Int) -> String? {
+    private static func text(of entry: Entry, _ bytes: [UInt8], _ depth: Int) -> String? {
         // Numbers and containers begin at a multiple of four.
         let aligned = (entry.range.lowerBound + 3) & ~3
         switch entry.kind {

@@ -31,7 +31,7 @@ package struct CatalogueEntry: Sendable, Hashable {
         schema = cursor.next(UInt32.self)
         cursor.skip(16)
         file = cursor.next(UInt32.self)
-        // From 18 on a column more stands between.
+        // From PostgreSQL 18 on, one more column lies between relfilenode and relkind.
         cursor.skip(format.version < 18 ? 23 : 27)
         kind = Character(UnicodeScalar(cursor.next(UInt8.self)))
         if cursor.isShort || name.isEmpty { return nil }

@@ -38,16 +38,14 @@ package struct ChangeReader {
         if let end = TransactionEnd(record, format) { return take(end, isBehind: record.start >= place) }
         guard let change = HeapChange(record, format), let parts = record.parts(format) else { return nil }
         switch change {
-        case .truncated(let database, let tables):
-            let all = tables.map { CommittedRows.Table(database: database, number: $0) }
-            open[record.transaction, default: Open()].truncated += all
+        case .truncated(let tables): open[record.transaction, default: Open()].truncated += tables
         case .rows(let file, let counts):
             guard shapes[file] != nil else {
                 addPiece(record, parts)
                 return nil
             }
             if counts.inserted < 0 {
-                // The row before was taken back.
+                // INSERT … ON CONFLICT has taken back the row that it has just inserted.
                 open[record.transaction]?.changes.removeLast()
                 return nil
             }
@@ -89,7 +87,7 @@ package struct ChangeReader {
             }
             for change in part.changes {
                 guard let shape = shapes[change.file] else { continue }
-                let statement = Statement(shape, format, pieces)
+                let statement = Statement(shape: shape, format: format, pieces: pieces)
                 let text =
                     switch change.kind {
                     case .insert: statement.insert(change.new)

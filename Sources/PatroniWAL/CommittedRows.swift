@@ -25,7 +25,7 @@ package struct CommittedRows: Sendable, Hashable {
     /// Tables that TRUNCATE has emptied, as far as the WAL names them.
     package var truncated: Set<Table> = []
     package var end = LSN.zero
-    /// The oldest of them by its number.
+    /// The oldest of the transactions that changed tables, by its number.
     package var oldest: UInt32?
 
     /// A table by its number in the catalogue.
@@ -75,15 +75,13 @@ package struct CommitCounter {
                     let entries = CatalogueEntry.all(in: record, format, database: relation.database)
                     open[record.transaction, default: Open()].entries.formUnion(entries)
                 }
-            case .truncated(let database, let tables):
-                let all = tables.map { CommittedRows.Table(database: database, number: $0) }
-                open[record.transaction, default: Open()].truncated.formUnion(all)
+            case .truncated(let tables): open[record.transaction, default: Open()].truncated.formUnion(tables)
             }
         } else if record.manager == WALRecord.Manager.storage, record.info & 0xF0 == 0x10 {
             guard let main = record.parts(format)?.main else { return }
             var cursor = ByteCursor(record.bytes, main)
             let file = RelationFile(&cursor)
-            // Other numbers are those of maps that belong to a file.
+            // Fork 0 is the table itself; the other forks are its maps.
             if cursor.next(UInt32.self) == 0 { open[record.transaction, default: Open()].newFiles.insert(file) }
         } else if let end = TransactionEnd(record, format) {
             take(end, isBehind: record.start >= place)

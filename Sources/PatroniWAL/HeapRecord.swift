@@ -24,7 +24,7 @@ package struct RowCounts: Sendable, Hashable {
 enum HeapChange {
     case rows(RelationFile, RowCounts)
     /// Tables by their numbers in the catalogue; written with `wal_level: logical` only.
-    case truncated(database: UInt32, tables: [UInt32])
+    case truncated([CommittedRows.Table])
 
     /// Nil when the record changes no rows: it locks them, or cleans up.
     init?(_ record: WALRecord, _ format: WALFormat) {
@@ -40,7 +40,7 @@ enum HeapChange {
             let count = Int(cursor.next(UInt32.self))
             cursor.skip(4)
             guard count * 4 <= cursor.left else { return nil }
-            self = .truncated(database: database, tables: (0..<count).map { _ in cursor.next(UInt32.self) })
+            self = .truncated((0..<count).map { _ in .init(database: database, number: cursor.next(UInt32.self)) })
             return
         }
         guard let relation = parts.blocks.first?.relation else { return nil }

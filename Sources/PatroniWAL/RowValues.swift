@@ -35,7 +35,7 @@ struct LargeValue: Sendable, Hashable {
 }
 
 extension HeapTuple {
-    /// One for each column of `shape`.
+    /// One value for each of `columns`.
     func values(_ columns: [TableShape.Column], _ format: WALFormat) -> [RowValue] {
         var cursor = TupleCursor(tuple: self, format: format)
         return columns.enumerated().map { index, column in cursor.next(index, column.type) }
@@ -50,8 +50,6 @@ private struct TupleCursor {
 
     init(tuple: HeapTuple, format: WALFormat) { (self.tuple, self.format) = (tuple, format) }
 
-    private var bytes: ArraySlice<UInt8> { tuple.body[tuple.columnsStart...] }
-
     private func isNull(_ index: Int) -> Bool {
         guard tuple.mask & 0x0001 != 0 else { return false }
         return index / 8 < tuple.body.count && tuple.body[index / 8] >> UInt8(index % 8) & 1 == 0
@@ -62,7 +60,7 @@ private struct TupleCursor {
         if index >= tuple.columnCount { return .absent }
         if isNull(index) { return .null }
         let start = tuple.columnsStart
-        // A short value needs no place of its own; zero bytes before a long one do.
+        // A value with a short header is not aligned; a zero byte is padding before an aligned one.
         let isShort = type.length == -1 && start + offset < tuple.body.count && tuple.body[start + offset] != 0
         if !isShort { offset = (offset + type.alignment - 1) / type.alignment * type.alignment }
         if type.length > 0 { return take(type.length) }

@@ -4,13 +4,9 @@
 import PatroniCore
 
 struct Statement {
-    private let shape: TableShape
-    private let format: WALFormat
-    private let pieces: [UInt32: [UInt8]]
-
-    init(_ shape: TableShape, _ format: WALFormat, _ pieces: [UInt32: [UInt8]]) {
-        (self.shape, self.format, self.pieces) = (shape, format, pieces)
-    }
+    let shape: TableShape
+    let format: WALFormat
+    let pieces: [UInt32: [UInt8]]
 
     private struct Item {
         var column: TableShape.Column

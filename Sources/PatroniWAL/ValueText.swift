@@ -5,11 +5,8 @@ import PatroniCore
 extension ValueType {
     /// The value as it can stand in a statement; nil: this type's values are not read here.
     func text(_ bytes: [UInt8]) -> String? {
-        if !labels.isEmpty {
-            var cursor = ByteCursor(bytes)
-            return labels[cursor.next(UInt32.self)].map(Self.quoted)
-        }
         var cursor = ByteCursor(bytes)
+        if !labels.isEmpty { return labels[cursor.next(UInt32.self)].map(Self.quoted) }
         if length > 0, bytes.count != length { return nil }
         switch number {
         case 16: return bytes[0] == 0 ? "false" : "true"
@@ -116,13 +113,12 @@ enum NumericText {
         func group(_ index: Int) -> String {
             (groups.indices.contains(index) ? groups[index] : 0).padded(4)
         }
-        var whole = weight < 0 ? "0" : (0...weight).map(group).joined()
-        whole = String(whole.drop { $0 == "0" })
-        if whole.isEmpty { whole = "0" }
+        let digits = weight < 0 ? "" : (0...weight).map(group).joined().drop { $0 == "0" }
+        let whole = digits.isEmpty ? "0" : String(digits)
         var fraction = ""
         var index = weight + 1
         while fraction.count < scale {
-            fraction += index < 0 ? "0000" : group(index)
+            fraction += group(index)
             index += 1
         }
         let text = (isNegative ? "-" : "") + whole + (scale > 0 ? "." + fraction.prefix(scale) : "")

@@ -54,7 +54,7 @@ package struct WALReader {
             guard let page = self.page(at: place), !page.isContinued else { return nil }
             place += page.length
         }
-        guard let first = read(place, 4), first.count == 4 else { return nil }
+        guard let first = read(place, 4) else { return nil }
         var cursor = ByteCursor(first)
         let length = Int(cursor.next(UInt32.self))
         guard length >= WALRecord.headerSize, length <= 1020 << 20 else { return nil }
@@ -77,7 +77,7 @@ package struct WALReader {
             let room = Int(pageSize - place % pageSize)
             let count = min(room, length - bytes.count)
             guard let part = read(place, count) else { return nil }
-            if part.count == length { bytes = Array(part) } else { bytes += part }
+            if part.count == length { bytes = part } else { bytes += part }
             place += UInt64(count)
             if bytes.count == length { return bytes }
             guard let page = self.page(at: place), page.isContinued, Int(page.rest) == length - bytes.count else {
@@ -97,8 +97,8 @@ package struct WALReader {
 
     /// Nil when no page of this WAL is there: a file that is used again still has its old pages.
     private mutating func page(at place: UInt64) -> Page? {
-        guard let bytes = read(place, 24), bytes.count == 24 else { return nil }
-        var cursor = ByteCursor(Array(bytes))
+        guard let bytes = read(place, 24) else { return nil }
+        var cursor = ByteCursor(bytes)
         guard cursor.next(UInt16.self) == format.pageMark else { return nil }
         let flags = cursor.next(UInt16.self)
         cursor.skip(4)

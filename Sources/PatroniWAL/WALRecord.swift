@@ -61,7 +61,7 @@ package struct WALRecord {
 
     var isSwitch: Bool { manager == Manager.log && info & 0xF0 == 0x40 }
 
-    /// Numbers of the parts of PostgreSQL that write records.
+    /// PostgreSQL's resource managers: the parts of it that write records.
     enum Manager {
         static let log: UInt8 = 0
         static let transaction: UInt8 = 1
