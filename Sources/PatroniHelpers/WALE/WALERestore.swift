@@ -6,39 +6,24 @@ import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
 
-struct WALERestore: Sendable {
+struct WALERestore {
     /// The statuses that Patroni knows (TOOL-029, TOOL-080).
     static let later: Int32 = 1
     static let never: Int32 = 2
 
-    private let words: [String]
-    private let environmentFolder: String
-    private let dataDirectory: String
-    private let leader: String
-    private let worksWithoutLeader: Bool
-    private let retries: Int
-    private let megabytes: Int
-    private let percentage: Int
-    private let logger: Logger
-    private let time: SystemTime
+    let options: WALERestoreCommand
+    let logger: Logger
+    let time: SystemTime
     private let programs = PostgresPrograms(binDirectory: "")
 
-    init(_ command: WALERestoreCommand, logger: Logger, time: SystemTime) {
-        words = [command.envdir, "wal-e"] + (command.usesInstanceProfile.isOn ? ["--aws-instance-profile"] : [])
-        environmentFolder = command.envdir
-        dataDirectory = command.datadir
-        leader = command.connstring
-        worksWithoutLeader = command.worksWithoutLeader.isOn
-        retries = command.retries
-        megabytes = command.thresholdMegabytes
-        percentage = command.thresholdPercentage
-        self.logger = logger
-        self.time = time
+    /// The arguments of `envdir` up to WAL-E's own command.
+    private var words: [String] {
+        [options.envdir, "wal-e"] + (options.usesInstanceProfile.isOn ? ["--aws-instance-profile"] : [])
     }
 
     func run() async -> Int32 {
-        guard FileReading.exists(environmentFolder) else {
-            logger.error("there is no folder \(environmentFolder) with WAL-E's variables")
+        guard FileReading.exists(options.envdir) else {
+            logger.error("there is no folder \(options.envdir) with WAL-E's variables")
             return Self.never
         }
         let list: String
@@ -61,7 +46,10 @@ struct WALERestore: Sendable {
         }
         guard let wal = await walWritten(since: backup.start) else { return Self.never }
         let figures = "the backup has \(backup.size) bytes, \(wal) have been written since"
-        guard backup.isWorthIt(behind: wal, megabytes: megabytes, percentage: percentage) else {
+        guard
+            backup.isWorthIt(
+                behind: wal, megabytes: options.thresholdMegabytes, percentage: options.thresholdPercentage)
+        else {
             logger.info("copying the leader is quicker: \(figures)")
             return Self.never
         }
@@ -72,20 +60,20 @@ struct WALERestore: Sendable {
     /// Bytes of WAL written since `start`. Zero without a leader's address (TOOL-027); nil when the leader is needed
     /// but can't be reached (TOOL-028).
     private func walWritten(since start: LSN) async -> Int64? {
-        if leader.isEmpty { return 0 }
-        for attempt in 0...retries {
+        if options.connstring.isEmpty { return 0 }
+        for attempt in 0...options.retries {
             if attempt > 0 { await time.sleep(until: time.now + .seconds(1)) }
             do {
                 let connection = try await SQLConnection.open(
-                    ConnectionString(typed: leader), by: time.now + .seconds(30), time: time)
+                    ConnectionString(typed: options.connstring), by: time.now + .seconds(30), time: time)
                 let rows = try await connection.query(Self.position, by: time.now + .seconds(30))
                 await connection.close()
                 if let position = rows.first?.lsn("position") { return position.number - start.number }
                 logger.warning("the leader does not know its own position in the WAL")
             } catch { logger.warning("the leader does not tell its position: \(error)") }
         }
-        if worksWithoutLeader { logger.info("restoring all the same: --no_leader") }
-        return worksWithoutLeader ? 0 : nil
+        if options.worksWithoutLeader.isOn { logger.info("restoring all the same: --no_leader") }
+        return options.worksWithoutLeader.isOn ? 0 : nil
     }
 
     private static let position = """
@@ -98,7 +86,7 @@ struct WALERestore: Sendable {
         let status: Int32
         do throws(ProgramError) {
             let result = try await programs.run(
-                "envdir", words + ["backup-fetch", dataDirectory, "LATEST"], output: .inherited, by: .distantFuture)
+                "envdir", words + ["backup-fetch", options.datadir, "LATEST"], output: .inherited, by: .distantFuture)
             switch result.ending {
             case .exited(let code): status = code
             case .signalled(let signal): status = 128 + signal
@@ -121,7 +109,7 @@ struct WALERestore: Sendable {
     /// Replaces a `pg_wal` link whose target doesn't exist: the backup may come from a machine with a separate WAL
     /// disk.
     private func mendWALFolder() throws(FileError) {
-        let path = dataDirectory + "/pg_wal"
+        let path = options.datadir + "/pg_wal"
         if try FileReading.kind(path) != nil { return }
         if try FileReading.kind(path, followsLinks: false) == .link { try DurableFile.remove(path) }
         try FileTree.create(path)

@@ -52,7 +52,7 @@ struct WALERestoreCommand: HelperCommand {
 
     func carryOut() async -> Int32 {
         let time = SystemTime()
-        let restore = WALERestore(self, logger: Logger(label: "patroni_wale_restore"), time: time)
+        let restore = WALERestore(options: self, logger: Logger(label: "patroni_wale_restore"), time: time)
         var status = WALERestore.later
         // Only a failure of WAL-E itself is worth another attempt (TOOL-030).
         for attempt in 0...retries where status == WALERestore.later {
