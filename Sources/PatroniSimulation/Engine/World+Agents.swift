@@ -22,9 +22,9 @@ extension World {
             name: members[index].name, scope: "model", version: "0", serverSeen: time.now, settings: settings,
             nextTurn: time.now + settings.loopWait)
         let store = makeStore(life, StoreTimings(settings))
+        let server = SimulatedServer(world: self, life: life.number)
         var parts = Agent.Parts(
-            time: time, store: store,
-            server: HardServer(inner: SimulatedServer(world: self, life: life.number)),
+            time: time, store: store, server: server,
             members: SimulatedPeers(world: self, life: life.number), callbacks: SimulatedCallbacks(),
             logger: logger(index), status: StatusHolder(first),
             host: SimulatedHost(world: self, life: life.number))
@@ -33,8 +33,7 @@ extension World {
         if plan.hasFencer { parts.leaseGuard = SimulatedGuard(world: self, life: life.number) }
         if let spoil = plan.spoil {
             parts.store = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)
-            parts.members = SpoiledPeers(inner: SimulatedPeers(world: self, life: life.number), spoil: spoil)
-            parts.server = SpoiledServer(inner: SimulatedServer(world: self, life: life.number), spoil: spoil)
+            parts.server = SpoiledServer(inner: server, spoil: spoil)
         }
         let agent = Agent(parts: parts, configuration: keeper)
         life.use(agent)
@@ -54,7 +53,7 @@ extension World {
         trace.note(now, .member(life.member), "agent ended")
         trace.say(now, .member(life.member), "the agent has ended: \(end)")
         if case .halted = end { statistics.halts += 1 }
-        life.die(at: world(life))
+        life.die(at: localTime(of: life))
         members[life.member].life = nil
         // The service manager starts it again; after an operator's stop the agent waits for the operator.
         switch end {
@@ -68,12 +67,12 @@ extension World {
         guard !life.isDead else { return }
         trace.note(now, .member(life.member), "agent dies")
         trace.say(now, .member(life.member), "the agent dies")
-        life.die(at: world(life))
+        life.die(at: localTime(of: life))
         if members[life.member].life === life { members[life.member].life = nil }
         if let agent = life.agent { Task { @Sendable in await agent.requestShutdown() } }
     }
 
-    private func world(_ life: Incarnation) -> Moment { members[life.member].clock.local(now) }
+    private func localTime(of life: Incarnation) -> Moment { members[life.member].clock.local(now) }
 
     /// The operator stops the agent, as systemd does.
     func stopAgent(_ index: Int, startAfter delay: Duration) {
@@ -106,11 +105,6 @@ struct StoryLog: LogHandler {
     let member: Int
     var logLevel = Logger.Level.info
     var metadata: Logger.Metadata = [:]
-
-    init(world: World, member: Int) {
-        self.world = world
-        self.member = member
-    }
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }

@@ -39,11 +39,9 @@ final class World: @unchecked Sendable {
     let begin: Moment
     /// Dead agents that are about to end.
     private var ghosts: [UnsafeContinuation<Void, Never>] = []
-    /// Questions to members that have no answer yet.
+    /// By question: the replies to members' open questions. They are not Sendable, so a task takes only the number along.
     var questions: [Int: (PeerAnswer?) -> Void] = [:]
     var promises: [Int: (FailsafeReply.Answer) -> Void] = [:]
-    var ears: [Int: (MemberName?) -> Void] = [:]
-    var heartbeats: [Int: (HeartbeatAnswer?) -> Void] = [:]
     var lastQuestion = 0
 
     init(_ plan: HistoryPlan, blueprints: Blueprints) {
@@ -83,7 +81,6 @@ final class World: @unchecked Sendable {
         storeTrouble.held = []
         questions = [:]
         promises = [:]
-        (heartbeats, ears) = ([:], [:])
         statistics.hash = trace.hash
     }
 
@@ -126,7 +123,6 @@ final class World: @unchecked Sendable {
 
     /// An event that an ambush can wait for has happened.
     func happened(_ what: Happening) {
-        statistics.happenings += 1
         guard !ambushes.isEmpty else { return }
         let due = ambushes.filter { $0.on == what }
         guard !due.isEmpty else { return }
@@ -194,11 +190,17 @@ final class World: @unchecked Sendable {
         life.ghostSteps += 1
         if life.ghostSteps > 20_000 {
             // It waits for an event that only a living agent would cause: it is left suspended.
-            statistics.ghostsLeft += 1
             await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
         }
         // Task.yield() would leave the thread, because it bypasses the executor's hook.
         await withUnsafeContinuation { ghosts.append($0) }
+    }
+
+    /// Suspends the agent until `moment` of the world, or until its task is cancelled.
+    func sleep(_ life: Incarnation, until moment: Moment) async {
+        await waitUnlessCancelled(life, otherwise: ()) { number in
+            at(moment) { self.answer(life, number, ()) }
+        }
     }
 
     /// Suspends the agent for `delay`; the rest of the world goes on.
@@ -224,5 +226,4 @@ enum Happening: Hashable {
     /// Commits wait for fewer standbys than before, or for others.
     case namesLoosened(Int)
     case started(Int)
-    case bootstrapped(Int)
 }
