@@ -185,6 +185,14 @@ import Testing
         #expect(Kubeconfig.paths(["KUBECONFIG": "", "HOME": "/h"]) == ["/h/.kube/config"])
     }
 
+    @Test func `an empty tls-server-name is none`() throws {
+        let named = Self.first.replacing("ca.crt", with: "ca.crt, tls-server-name: ''")
+        let files = [("/a/one", named), ("/b/two", Self.second)].map { (path: $0, bytes: Array($1.utf8)) }
+        let access = try Kubeconfig.access(files, context: "x")
+        #expect(access.server.url == "https://one:1")
+        #expect(access.certificateName == "kubernetes.default.svc")
+    }
+
     @Test func `of several kubeconfig files some may be missing`() throws {
         let folder = try temporaryDirectory("kubeconfig")
         defer { try? FileTree.remove(folder) }

@@ -75,6 +75,21 @@ import Testing
         // Released, and taken again.
         #expect(claim("a", over: ["transitions": "4", "acquireTime": "then"])["transitions"] == "5")
         #expect(claim("a", over: ["leader": "b", "transitions": "many"])["transitions"] == "1")
+        for largest in ["\(Int32.max)", "\(Int64.max)"] {
+            #expect(claim("a", over: ["leader": "b", "transitions": largest])["transitions"] == "1")
+        }
+    }
+
+    @Test func `rights for an older lock are needed only beside a Lease`() {
+        var settings = KubernetesSettings(labels: [])
+        settings.olderLock = .endpoints
+        func needsEndpoints() -> Bool {
+            KubernetesRight.needed(settings, cluster: ClusterID(namespace: "", scope: "demo"), namespace: "n")
+                .contains { $0.resource == "endpoints" }
+        }
+        #expect(!needsEndpoints())
+        settings.leaderObject = .lease
+        #expect(needsEndpoints())
     }
 
     @Test func aLeaseSaysTheSameAsAnnotations() {

@@ -28,7 +28,7 @@ enum Kubeconfig {
         else { throw StoreFailure(.denied, "kubernetes: the context of \(file) names no cluster or no user") }
         var access = KubernetesAccess(server: try server(url, cluster, file))
         access.namespace = context["namespace"]?.string
-        if let name = cluster["tls-server-name"]?.string { access.certificateName = name }
+        if let name = cluster["tls-server-name"]?.string, !name.isEmpty { access.certificateName = name }
         try readTLS(cluster, user, file, into: &access.tls)
         if let path = user["tokenFile"]?.string, !path.isEmpty {
             // The file counts more than a token beside it, because the file is renewed.

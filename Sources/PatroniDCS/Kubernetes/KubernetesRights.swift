@@ -44,7 +44,7 @@ package struct KubernetesRight: Sendable, Hashable {
         let names = KubernetesNames(cluster, settings: settings)
         var rights = rights(["list", "watch", "patch"], .pods, namespace)
         if settings.podIP == nil { rights += self.rights(["get"], .pods, namespace) }
-        let kept = [names.resource, names.lockResource, settings.olderLock?.resource].compactMap { $0 }
+        let kept = [names.resource, names.lockResource, names.olderLock?.resource].compactMap { $0 }
         for resource in kept.unique {
             rights += self.rights(["get", "list", "watch", "create", "patch"], resource, namespace)
             rights += self.rights(["deletecollection"], resource, namespace, .optional("patronictl remove"))

@@ -25,15 +25,16 @@ struct LeaderRecord: Sendable, Hashable {
     ) -> [KubernetesEntry] {
         let now = time.iso8601()
         let isSame = last?.leader == name
-        let count = last?.transitions.flatMap { Int64($0) } ?? 0
+        // A Lease counts in 32 bits; a count that can't go up starts again.
+        let count = last?.transitions.flatMap { Int32($0) }.flatMap { $0 < .max ? $0 : nil } ?? 0
         // The count begins at zero for a record that never had a holder.
-        let wasSomebodys = last.map { $0.leader != nil || $0.acquireTime != nil } ?? false
+        let hadHolder = last.map { $0.leader != nil || $0.acquireTime != nil } ?? false
         return [
             KubernetesEntry("leader", name),
             KubernetesEntry("ttl", String(max(1, ttl.wholeSeconds))),
             KubernetesEntry("renewTime", now),
             KubernetesEntry("acquireTime", isSame ? last?.acquireTime ?? now : now),
-            KubernetesEntry("transitions", String(wasSomebodys && !isSame ? count + 1 : count)),
+            KubernetesEntry("transitions", String(hadHolder && !isSame ? count + 1 : count)),
         ]
     }
 }
