@@ -40,7 +40,8 @@ package struct SyncState: Sendable, Hashable, Codable {
         }
         leader = MemberName(name)
         let number = parsed["quorum"]
-        quorum = Int(clamping: number?.int ?? number?.string.flatMap { Int64($0) } ?? 0)
+        // The rules add to this number, which must not overflow.
+        quorum = Int(Int32(clamping: number?.int ?? number?.string.flatMap { Int64($0) } ?? 0))
         standbys = (parsed["sync_standby"]?.string ?? "").split(separator: ",").map { MemberName(String($0)) }
     }
 }

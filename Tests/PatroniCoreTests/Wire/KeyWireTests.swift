@@ -74,6 +74,7 @@ import Testing
         #expect(sync.quorum == 1)
         #expect(SyncState(stored: #"{"quorum":1,"sync_standby":"b"}"#, version: nil).isEmpty)
         #expect(SyncState(stored: "garbage", version: KeyVersion(5)).version == KeyVersion(5))
+        #expect(SyncState(stored: #"{"leader":"a","quorum":\#(Int64.max)}"#, version: nil).quorum == Int32.max)
     }
 
     // history
