@@ -54,16 +54,14 @@ import Testing
         #expect(key.modified == 3)
         let failed = EtcdTransaction(
             try JSON.parse(
-                #"{"header":{"cluster_id":"1","revision":"9"},"responses":[{"response_txn":{"responses":[{"response_range":{"kvs":[{"key":"L2E=","value":"bTE=","lease":"7"}]}}]}}]}"#
+                #"{"header":{"cluster_id":"1","revision":"9"},"responses":[{"response_range":{"kvs":[{"key":"L2E=","value":"bTE=","lease":"7"}]}}]}"#
             ))
         #expect(!failed.succeeded)
         #expect(failed.found?.value == "m1")
         #expect(failed.found?.lease == "7")
-        let nested = EtcdTransaction(
-            try JSON.parse(
-                #"{"header":{"cluster_id":"1","revision":"9"},"responses":[{"response_txn":{"succeeded":true}}]}"#))
-        #expect(nested.succeeded)
-        #expect(nested.revision == 9)
+        let done = EtcdTransaction(try JSON.parse(#"{"header":{"cluster_id":"1","revision":"9"},"succeeded":true}"#))
+        #expect(done.succeeded)
+        #expect(done.revision == 9)
     }
 
     @Test(arguments: [

@@ -115,15 +115,10 @@ struct EtcdTransaction: Sendable {
 
     init(_ json: JSON) {
         revision = EtcdHeader(json["header"])?.revision ?? 0
-        var part = json
-        succeeded = part["succeeded"]?.bool ?? false
-        // The failure branch of our transactions is one operation: a read of the key, or a nested transaction (DCS-098).
-        if !succeeded, let nested = part["responses"]?.array?.first?["response_txn"] {
-            part = nested
-            succeeded = nested["succeeded"]?.bool ?? false
-        }
+        succeeded = json["succeeded"]?.bool ?? false
         guard !succeeded else { return }
-        found = part["responses"]?.array?.first?["response_range"]?["kvs"]?.array?.first.flatMap(EtcdKey.init)
+        // The failure branch of a transaction is one operation: a read of the key (DCS-098).
+        found = json["responses"]?.array?.first?["response_range"]?["kvs"]?.array?.first.flatMap(EtcdKey.init)
     }
 }
 
