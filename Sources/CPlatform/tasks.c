@@ -1,15 +1,15 @@
 // Runs Swift's tasks on two threads, and alarms with them. Dispatch, which the runtime asks otherwise, takes several system
 // calls for every timer and keeps making threads; see swift/Runtime/Concurrency.h for the hook.
 //
-// One idle thread keeps watch: it waits for the next timer. The other waits for work. When the first one leaves the watch to
-// work, it wakes the other one to take it, so that timers go on whatever a task does.
+// Idle threads wait on one epoll set for the next timer and for the bell. Both are edge-triggered, so an event wakes one thread,
+// and the other goes on waiting: timers ring whatever a task does, and a quiet turn of the agent stays on one thread.
 #define _GNU_SOURCE
 #include "CPlatform.h"
 
-#include <poll.h>
 #include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/timerfd.h>
 #include <time.h>
@@ -24,6 +24,8 @@ extern SWIFT_CALL void (*swift_task_enqueueGlobal_hook)(void *job, enqueue_funct
 extern SWIFT_CALL void swift_job_run(void *job, void *identity, void *implementation);
 
 static const int64_t second = 1000000000;
+// So many jobs may wait for a busy thread before the other one is woken: a wake-up costs more than they take.
+static const size_t backlog = 3;
 
 // A task's job, or an alarm that rings.
 struct work {
@@ -38,7 +40,6 @@ struct timer {
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t called = PTHREAD_COND_INITIALIZER;
 // What is to be done, in a ring.
 static struct work *jobs;
 static size_t capacity, head, count;
@@ -46,10 +47,9 @@ static size_t capacity, head, count;
 static struct timer *timers;
 static size_t timer_capacity, timer_count;
 static uint64_t last_number;
-// How many threads wait for work, and how many of those have been called and are on their way.
-static int idle, calls;
-static enum { nobody, watching, disturbed } watch = nobody;
-static int alarm_clock = -1, bell = -1;
+// How many threads wait for `events`.
+static int idle;
+static int events = -1, alarm_clock = -1, bell = -1;
 // When `alarm_clock` rings; never: INT64_MAX.
 static int64_t alarm_due = INT64_MAX;
 static _Thread_local int is_ours;
@@ -114,68 +114,40 @@ static void set_alarm(void) {
     int64_t due = timer_count ? timers[0].due : INT64_MAX;
     if (alarm_due == due) return;
     alarm_due = due;
-    // Zeros stop the clock, and one that has rung is quiet again.
+    // Zeros stop the clock.
     struct itimerspec time = {0};
     if (due != INT64_MAX) time.it_value = (struct timespec){due / second, due % second};
     timerfd_settime(alarm_clock, TFD_TIMER_ABSTIME, &time, NULL);
 }
 
-// Which thread to wake once the lock is free again: woken earlier, it would run into the lock.
-enum call { none, idle_one, watcher };
-
-static enum call choose_somebody(void) {
-    if (idle > 0) {
-        idle--;
-        calls++;
-        return idle_one;
-    }
-    if (watch != watching) return none;
-    watch = disturbed;
-    return watcher;
-}
-
-static void unlock_and_wake(enum call call) {
+// The bell rings when the lock is free: a thread woken earlier would run into it.
+static void unlock_and_wake(int needs_thread) {
+    int rings = needs_thread && idle > 0;
     pthread_mutex_unlock(&lock);
-    if (call == idle_one) pthread_cond_signal(&called);
-    if (call == watcher) eventfd_write(bell, 1);
-}
-
-static void keep_watch(void) {
-    watch = watching;
-    set_alarm();
-    struct pollfd descriptors[] = {{.fd = alarm_clock, .events = POLLIN}, {.fd = bell, .events = POLLIN}};
-    pthread_mutex_unlock(&lock);
-    poll(descriptors, 2, -1);
-    // The watch is marked as disturbed before the bell rings: the bell may ring for a watch that is over, and then wakes the
-    // next one for nothing.
-    eventfd_t ignored;
-    if (descriptors[1].revents) eventfd_read(bell, &ignored);
-    pthread_mutex_lock(&lock);
-    watch = nobody;
+    if (rings) eventfd_write(bell, 1);
 }
 
 // Frees the lock.
 static struct work next(void) {
     for (;;) {
-        if (timer_count > 0) {
-            int64_t moment = now();
-            while (timer_count > 0 && timers[0].due <= moment) push(remove_timer(0));
-        }
+        int64_t moment = now();
+        while (timer_count > 0 && timers[0].due <= moment) push(remove_timer(0));
+        // A clock that has rung is set again before any job runs, for the other thread. One that was set for an alarm which has
+        // been called off can wait until this thread rests.
+        if (alarm_due <= moment || count == 0) set_alarm();
         if (count > 0) {
             struct work work = jobs[head];
             head = (head + 1) % capacity;
             count--;
-            // A thread has to keep watch, or to help with the rest of the work.
-            unlock_and_wake(watch == nobody || count > 0 ? choose_somebody() : none);
+            unlock_and_wake(count > backlog);
             return work;
         }
-        if (watch == nobody) {
-            keep_watch();
-            continue;
-        }
         idle++;
-        while (calls == 0) pthread_cond_wait(&called, &lock);
-        calls--;
+        pthread_mutex_unlock(&lock);
+        struct epoll_event event;
+        epoll_wait(events, &event, 1, -1);
+        pthread_mutex_lock(&lock);
+        idle--;
     }
 }
 
@@ -185,8 +157,8 @@ static SWIFT_CALL void enqueue(void *job, enqueue_function original) {
     (void)original;
     pthread_mutex_lock(&lock);
     push((struct work){job, NULL});
-    // One of our threads takes a single job itself, as soon as it is done with its own.
-    unlock_and_wake(!is_ours || count > 1 ? choose_somebody() : none);
+    // One of the two threads takes the job itself, as soon as it is done with its own.
+    unlock_and_wake(!is_ours || count > backlog);
 }
 
 uint64_t cplatform_alarm_set(int64_t due, void (*ring)(void *context), void *context) {
@@ -199,7 +171,7 @@ uint64_t cplatform_alarm_set(int64_t due, void (*ring)(void *context), void *con
     }
     uint64_t number = ++last_number;
     settle(timer_count++, (struct timer){due, number, {context, ring}});
-    if (watch != nobody && due < alarm_due) set_alarm();
+    if (due < alarm_due) set_alarm();
     pthread_mutex_unlock(&lock);
     return number;
 }
@@ -228,11 +200,18 @@ static void serve(void *ignored) {
     }
 }
 
+// Every write of an eventfd and every expiry of a timerfd is a new edge, so neither has to be read.
+static int wakes_on(int descriptor) {
+    struct epoll_event event = {.events = EPOLLIN | EPOLLET};
+    return epoll_ctl(events, EPOLL_CTL_ADD, descriptor, &event) == 0;
+}
+
 // The hook comes last: a task that was enqueued before stays with Dispatch.
 int cplatform_tasks_take_over(void) {
     alarm_clock = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
     bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (alarm_clock < 0 || bell < 0) return 0;
+    events = epoll_create1(EPOLL_CLOEXEC);
+    if (!wakes_on(alarm_clock) || !wakes_on(bell)) return 0;
     if (cplatform_thread_start("tasks", 8 << 20, serve, NULL) != 0) return 0;
     is_running = 1;
     swift_task_enqueueGlobal_hook = enqueue;
