@@ -75,7 +75,8 @@ package enum DurableFile {
         return (String(cString: template), fd)
     }
 
-    static func append(_ bytes: ArraySlice<UInt8>, to fd: Int32, _ path: String) throws(FileError) {
+    /// Writes all of the bytes; `path` is for the error.
+    package static func append(_ bytes: ArraySlice<UInt8>, to fd: Int32, _ path: String) throws(FileError) {
         var rest = bytes
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { Glibc.write(fd, $0.baseAddress, $0.count) }

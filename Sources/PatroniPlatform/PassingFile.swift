@@ -2,24 +2,34 @@
 
 import Glibc
 
-/// A reader finds the old text or the new one, never half of it.
+/// Whenever the writer is killed, a later reader finds the old text or the new one, never half of it.
 package enum PassingFile {
     package static func write(_ path: String, _ text: String, mode: UInt32 = 0o600) throws(FileError) {
+        let bytes = Array(text.utf8)
+        if overwrite(path, with: bytes) { return }
         let temporary = path + ".new"
         let fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode)
         guard fd >= 0 else { throw FileError("create", temporary, .last) }
-        let bytes = Array(text.utf8)
-        let written = bytes.withUnsafeBytes { Glibc.write(fd, $0.baseAddress, $0.count) }
-        let code = Errno.last
-        close(fd)
-        guard written == bytes.count else {
-            unlink(temporary)
-            throw FileError("write", temporary, written < 0 ? code : Errno(ENOSPC))
-        }
-        guard rename(temporary, path) == 0 else {
-            let error = FileError("replace", path, .last)
+        defer { close(fd) }
+        do throws(FileError) {
+            try DurableFile.append(bytes[...], to: fd, temporary)
+            guard rename(temporary, path) == 0 else { throw FileError("replace", path, .last) }
+        } catch {
             unlink(temporary)
             throw error
         }
+    }
+
+    /// A text of the same length goes into the file itself: ext4 answers a rename over a file with a write to the disk. Linux
+    /// ends a killed writer between two pages only, so the text has to fit into one. A file with another link is a copy's, too.
+    private static func overwrite(_ path: String, with bytes: [UInt8]) -> Bool {
+        let fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
+        guard fd >= 0 else { return false }
+        defer { close(fd) }
+        var file = stat()
+        guard fstat(fd, &file) == 0, file.st_size == bytes.count, file.st_nlink == 1, bytes.count <= 4096 else {
+            return false
+        }
+        return Glibc.write(fd, bytes, bytes.count) == bytes.count
     }
 }

@@ -57,6 +57,24 @@ import Testing
         #expect(try FileReading.text(path + "/outside/kept") == "x")
     }
 
+    @Test func `a passing file holds the last text whatever its length, and a linked copy keeps its own`() throws {
+        let file = path + "/note"
+        let page = String(repeating: "x", count: 4096)
+        for text in ["first", "other", "a longer one", "", "short", page + "1", page + "2", "last"] {
+            try PassingFile.write(file, text)
+            #expect(try FileReading.text(file) == text)
+        }
+        #expect(try FileReading.names(in: path) == ["note"])
+        for makeLink in [link, symlink] {
+            try DurableFile.write(path + "/copy", "kept")
+            try DurableFile.remove(file)
+            #expect(makeLink(path + "/copy", file) == 0)
+            try PassingFile.write(file, "news")
+            #expect(try FileReading.text(file) == "news")
+            #expect(try FileReading.text(path + "/copy") == "kept")
+        }
+    }
+
     @Test func `kinds and links are told apart`() throws {
         try DurableFile.write(path + "/file", "")
         #expect(symlink("file", path + "/link") == 0)

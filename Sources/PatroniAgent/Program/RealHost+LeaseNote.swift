@@ -2,13 +2,19 @@
 
 import PatroniCore
 import PatroniPlatform
+import Synchronization
 
 extension RealHost {
     private static func leaseFile(_ directory: String) -> String { "\(directory)/patroni.lease" }
 
+    private static let knownBoot = Mutex<String?>(nil)
+
     /// The machine's boot ID. A note from before a restart of the machine doesn't count.
     private static var boot: String? {
-        (try? FileReading.text("/proc/sys/kernel/random/boot_id"))?.split(separator: "\n").first.map { String($0) }
+        knownBoot.withLock { known in
+            known = known ?? (try? FileReading.text("/proc/sys/kernel/random/boot_id"))?.filter { $0 != "\n" }
+            return known
+        }
     }
 
     func keep(
