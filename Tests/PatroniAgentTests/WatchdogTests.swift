@@ -215,6 +215,25 @@ private struct Leashed: LeaseGuard {
         }
     }
 
+    @Test func `a device that is named after a failed start is fed at once, and stopped with the lease`() async throws {
+        let rig = try await Rig()
+        var missing = order(mode: .automatic).settings
+        missing.device = "\(directory)/none"
+        let dog = WatchdogGuard(missing, ClusterSettings(), time: rig.time, log: Self.log)
+        var text = ""
+        func hears(_ what: String) -> Bool {
+            text += pipe.heard()
+            return text.contains(what)
+        }
+        dog.leads(until: rig.time.now + .seconds(3600))
+        _ = await dog.obstacle
+        #expect(dog.gap != nil)
+        dog.follow(order(mode: .automatic).settings, ClusterSettings())
+        try await rig.eventually("it is fed") { hears("1") }
+        dog.leads(until: nil)
+        try await rig.eventually("it is stopped") { hears("V") }
+    }
+
     @Test func `who leads alone is watched, maintenance mode and a clean end stop it`() async throws {
         let rig = try await Rig()
         let dog = WatchdogGuard(order().settings, ClusterSettings(), time: rig.time, log: Self.log)

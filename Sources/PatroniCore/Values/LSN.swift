@@ -16,10 +16,10 @@ package struct LSN: Sendable, Hashable, Comparable, Codable, CustomStringConvert
 
     /// PostgreSQL's text form, `16/B374D848`.
     package init?(_ text: some StringProtocol) {
-        let parts = text.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.count == 2, let high = UInt32(parts[0], radix: 16), let low = UInt32(parts[1], radix: 16) else {
-            return nil
-        }
+        let text = String(text)
+        guard let slash = text.firstIndex(of: "/"), let high = UInt32(text[..<slash], radix: 16),
+            let low = UInt32(text[slash...].dropFirst(), radix: 16)
+        else { return nil }
         self.init(UInt64(high) << 32 | UInt64(low))
     }
 

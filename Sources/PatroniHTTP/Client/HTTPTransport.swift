@@ -167,7 +167,7 @@ extension HTTPRequest {
     /// Scheme, address and path, for messages: a query may hold secrets, user and password certainly do.
     var target: String {
         let plain = url.prefix { $0 != "?" }
-        guard let scheme = plain.firstRange(of: "://"), let at = plain.lastIndex(of: "@"), at > scheme.upperBound else {
+        guard let at = plain.lastIndex(of: "@"), let scheme = plain.firstRange(of: "://"), at > scheme.upperBound else {
             return String(plain)
         }
         return String(plain[..<scheme.upperBound] + plain[plain.index(after: at)...])

@@ -151,7 +151,6 @@ package actor SQLConnection {
         _ work: @Sendable (isolated SQLConnection) throws(SQLError) -> Value
     ) async -> Result<Value, SQLError> {
         executor.preconditionOnThread()
-        wakeUp.clear()
         do throws(SQLError) { return .success(try work(self)) } catch { return .failure(error) }
     }
 }

@@ -12,6 +12,8 @@ actor WatchdogGuard: LeaseGuard {
     private struct Board {
         var order: WatchdogOrder
         var problem: WatchdogProblem?
+        /// Until then no device is started, so a renewed lease changes nothing. Nil while the device is tended.
+        var restsUntil: Moment?
     }
 
     private nonisolated let executor = ThreadExecutor()
@@ -39,7 +41,9 @@ actor WatchdogGuard: LeaseGuard {
         let isWaiting = board.withLock { board in
             defer { board.order.leadsUntil = end }
             // When a device is required to lead, the agent has to know whether it is still there.
-            return end == nil && board.order.leadsUntil == nil && board.order.settings.mode != .required
+            if board.order.settings.mode == .required { return false }
+            if let rest = board.restsUntil, time.now < rest { return true }
+            return end == nil && board.order.leadsUntil == nil
         }
         if !isWaiting { tendSoon() }
     }
@@ -55,10 +59,14 @@ actor WatchdogGuard: LeaseGuard {
     private func tend() {
         alarm?.callOff()
         alarmNumber += 1
-        let order = board.withLock { $0.order }
+        let order = board.withLock { board in
+            board.restsUntil = nil
+            return board.order
+        }
         let next = keeper.tend(order, at: time.now)
         let problem = keeper.problem(order, at: time.now)
-        board.withLock { $0.problem = problem }
+        let rest = keeper.nextStart(order)
+        board.withLock { ($0.problem, $0.restsUntil) = (problem, rest) }
         alarm = next.map { [alarmNumber] at in
             time.alarm(at: at) { [weak self] in Task { await self?.rings(alarmNumber) } }
         }

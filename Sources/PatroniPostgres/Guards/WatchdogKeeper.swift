@@ -73,7 +73,7 @@ struct WatchdogKeeper {
         }
         // The lease is as good as over. The next leader relies on the timeout that the device was last told.
         guard order.timeout(at: now, until: end) >= 1 else { return nil }
-        if device == nil, isWaiting(order, now) { return nil }
+        if isWaiting(order, now) { return nil }
         do throws(WatchdogProblem) {
             if device == nil { device = try start(order, driver) }
             return try feed(order, until: end, now)
@@ -90,10 +90,13 @@ struct WatchdogKeeper {
         return isWaiting(order, now) ? failure?.problem : order.problem
     }
 
-    private func isWaiting(_ order: WatchdogOrder, _ now: Moment) -> Bool {
-        guard let failure else { return false }
-        return failure.order.isLike(order) && now - failure.at < Self.retryPause
+    /// When the device is tried again after a failed start; nil: it runs, or nothing has failed with these settings.
+    func nextStart(_ order: WatchdogOrder) -> Moment? {
+        guard device == nil, let failure, failure.order.isLike(order) else { return nil }
+        return failure.at + Self.retryPause
     }
+
+    private func isWaiting(_ order: WatchdogOrder, _ now: Moment) -> Bool { nextStart(order).map { now < $0 } ?? false }
 
     private mutating func start(_ order: WatchdogOrder, _ driver: WatchdogDevice.Driver) throws(WatchdogProblem)
         -> WatchdogDevice

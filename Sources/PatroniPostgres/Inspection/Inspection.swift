@@ -19,6 +19,8 @@ actor Inspection {
     private var waiting: Duration?
     /// Why the server last refused a login; nil: it accepted, or did not answer.
     private(set) var refusal: LoginRefusal?
+    /// When the server last read its configuration files, by its last status.
+    private(set) var reloaded: WallTime?
 
     private struct StandbyTimeline {
         var timeline: Timeline
@@ -82,6 +84,7 @@ actor Inspection {
             throw .server(ServerComplaint(sqlState: "02000", message: "the status query returned no row"))
         }
         var server = answer.server
+        reloaded = answer.reloaded
         if case .primary(let flushed) = server.recovery, let inserted = answer.inserted {
             waiting = writes.look(flushed: flushed, inserted: inserted, at: time.now)
         } else {

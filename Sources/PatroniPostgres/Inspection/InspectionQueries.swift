@@ -18,7 +18,7 @@ enum StatusQuery {
          r.status AS receiver, r.written_lsn AS receiver_written, r.latest_end_lsn AS latest_end,
          CASE WHEN r.latest_end_lsn IS NULL THEN NULL ELSE r.received_tli END AS received_timeline,
          r.sender_host, r.sender_port, current_setting('restore_command') AS restore_command,
-         \(SQLRow.epoch("pg_postmaster_start_time()")) AS started,
+         \(SQLRow.epoch("pg_postmaster_start_time()")) AS started, \(SQLRow.epoch("pg_conf_load_time()")) AS reloaded,
          current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline
          FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
         """)
@@ -30,12 +30,15 @@ enum StatusQuery {
         var checkpointTimeline: Timeline?
         /// How far the WAL of a primary reaches in memory, on the disk or not.
         var inserted: LSN?
+        /// When this session last read the configuration files.
+        var reloaded: WallTime?
 
         init?(_ row: SQLRow) {
             func timeline(_ name: String) -> Timeline? { row.int(name).flatMap { Timeline(number: $0) } }
             receivedTimeline = timeline("received_timeline")
             checkpointTimeline = timeline("checkpoint_timeline")
             inserted = row.lsn("inserted")
+            reloaded = row.time("reloaded")
             guard let version = row.int("version") else { return nil }
             let recovery: RunningServer.Recovery
             if row.bool("in_recovery") {

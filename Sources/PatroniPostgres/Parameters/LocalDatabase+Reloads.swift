@@ -8,7 +8,9 @@ import PatroniPorts
 
 /// What is known of the server's reloads.
 struct ReloadWatch: Sendable {
-    /// When the server last read its files, by its own account.
+    /// When the session of the status query last read the server's files, as of the last reload whose effect is known.
+    var noticed: WallTime?
+    /// The same for the session that is asked for the effect, which the postmaster may signal a moment later.
     var last: String?
     var isAsking = false
 }
@@ -16,17 +18,18 @@ struct ReloadWatch: Sendable {
 extension LocalDatabase {
     private static let lastReload = PreparedStatement("patroni_reload", "SELECT pg_catalog.pg_conf_load_time()")
 
-    /// Beside the turns: the connection may be busy.
-    func noticeReload() {
-        guard !reloadWatch.isAsking, !isBeingMade, let postmaster, !postmaster.hasExited else { return }
+    /// `reloaded` comes with the status. The effect is asked for beside the turns: the connection may be busy.
+    func noticeReload(at reloaded: WallTime?) {
+        if reloaded == reloadWatch.noticed || reloadWatch.isAsking || isBeingMade { return }
+        guard let postmaster, !postmaster.hasExited else { return }
         reloadWatch.isAsking = true
         Task {
-            await askForReload(postmaster, by: time.now + .seconds(10))
+            await askForEffect(of: reloaded, postmaster, by: time.now + .seconds(10))
             reloadWatch.isAsking = false
         }
     }
 
-    private func askForReload(_ postmaster: Postmaster, by deadline: Moment) async {
+    private func askForEffect(of reloaded: WallTime?, _ postmaster: Postmaster, by deadline: Moment) async {
         let number = reloads
         do throws(SQLError) {
             let connection = try await workConnection(by: deadline)
@@ -36,7 +39,7 @@ extension LocalDatabase {
                 ConfiguredValues(files: server.files, programs: programs), connection, by: deadline)
             // A restart or reload by this agent has come meanwhile; it checks for itself.
             guard number == reloads, self.postmaster?.pid == postmaster.pid else { return }
-            reloadWatch.last = read
+            (reloadWatch.noticed, reloadWatch.last) = (reloaded, read)
             // Settings that this server needs higher than configured are in its files, too: it sees no difference.
             let wanted = wantedParameters(server)
             for (name, change) in pendingRestart.changes where found[name] == nil && written[name] != wanted[name] {

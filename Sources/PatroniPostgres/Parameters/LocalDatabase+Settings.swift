@@ -105,6 +105,16 @@ extension LocalDatabase {
         return opened
     }
 
+    /// For work of every turn that may be repeated: it is tried first, which saves the thread switch of a check.
+    func onWorkConnection<Value>(
+        by deadline: Moment, _ ask: (SQLConnection) async throws(SQLError) -> Value
+    ) async throws(SQLError) -> Value {
+        if let work {
+            do throws(SQLError) { return try await ask(work) } catch { if error != .wasClosed { throw error } }
+        }
+        return try await ask(workConnection(by: deadline))
+    }
+
     /// Settings that this PostgreSQL knows beyond the agent's own rules; asked once, as the answer takes a moment.
     func beyondRules() async -> Set<String> {
         if let knownSettings { return knownSettings }

@@ -154,7 +154,7 @@ package actor LocalDatabase: ManagedServer {
         let status = await seen(answer, by: deadline)
         if let running = status.running {
             serverVersion = running.version
-            if running.refusal == nil { noticeReload() }
+            if running.refusal == nil { noticeReload(at: await inspection.reloaded) }
         }
         if awaitsComparison, status.running != nil, status.refusal == nil {
             awaitsComparison = false

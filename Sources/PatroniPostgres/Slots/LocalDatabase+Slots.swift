@@ -13,17 +13,13 @@ extension LocalDatabase {
         for complaint in wanted.complaints where !slotComplaints.contains(complaint) { log.error("\(complaint)") }
         slotComplaints = wanted.complaints
         do throws(SQLError) {
-            let connection = try await workConnection(by: deadline)
-            let (local, time) = (reaching.localConnection(.patroni, statementTimeout: false), time)
-            let round = try await SlotKeeper.keep(
-                wanted, ignored: IgnoredSlots(wishes.cluster, citusDatabase: settings.citus?.database),
-                // Until the store has a configuration, `ignore_slots` is not known: unknown slots stay, as in a pause.
-                isPaused: wishes.settings.isPaused || wishes.cluster.configuration == nil,
-                mayCleanHorizons: wishes.mayCleanHorizons, connection, by: deadline
-            ) { database throws(SQLError) in
-                var connection = local
-                connection["dbname"] = database
-                return try await SQLConnection.open(connection, by: deadline, time: time)
+            let round = try await onWorkConnection(by: deadline) { connection throws(SQLError) in
+                try await SlotKeeper.keep(
+                    wanted, ignored: IgnoredSlots(wishes.cluster, citusDatabase: settings.citus?.database),
+                    // Until the store has a configuration, `ignore_slots` is not known: unknown slots stay, as in a pause.
+                    isPaused: wishes.settings.isPaused || wishes.cluster.configuration == nil,
+                    mayCleanHorizons: wishes.mayCleanHorizons, connection, by: deadline
+                ) { database throws(SQLError) in try await self.connect(to: database, by: deadline) }
             }
             slotPositions = round.positions
             // Other members wait for a slot that was made, and this one for a missing slot: the next turn starts at once. Moved
@@ -33,9 +29,15 @@ extension LocalDatabase {
             logicalSlots = wanted.logical
             for failure in round.failures { log.warning("replication slots: \(failure)") }
             await judgeSlots(round.horizons, wishes, by: deadline)
-            if wishes.mayCleanHorizons { await dropLeftovers(round.leftovers, wishes, connection, by: deadline) }
+            if wishes.mayCleanHorizons { await dropLeftovers(round.leftovers, wishes, by: deadline) }
         } catch { log.warning("the replication slots could not be arranged: \(error)") }
         await enforceHotStandbyFeedback(wanted.needsHotStandbyFeedback)
+    }
+
+    private func connect(to database: String, by deadline: Moment) async throws(SQLError) -> SQLConnection {
+        var local = reaching.localConnection(.patroni, statementTimeout: false)
+        local["dbname"] = database
+        return try await SQLConnection.open(local, by: deadline, time: time)
     }
 
     /// Asks the leader until all logical slots here are known to be good after a failover (HA-275).
@@ -57,15 +59,13 @@ extension LocalDatabase {
     }
 
     /// Drops slots that are left over: PostgreSQL needs their names for its own copies of the leader's slots.
-    private func dropLeftovers(
-        _ names: [String], _ wishes: SlotWishes, _ connection: SQLConnection, by deadline: Moment
-    ) async {
+    private func dropLeftovers(_ names: [String], _ wishes: SlotWishes, by deadline: Moment) async {
         guard !names.isEmpty, let leader = wishes.cluster.leaderMember, leader.name != name,
             let endpoint = leader.endpoint, let server = try? await server()
         else { return }
         do throws(SQLError) {
             let dropped = try await SlotKeeper.dropLeftovers(
-                names, madeAgainFrom: endpoint, server, connection, by: deadline, time: time)
+                names, madeAgainFrom: endpoint, server, workConnection(by: deadline), by: deadline, time: time)
             for slot in dropped {
                 log.info(
                     "Dropped the failover slot \(slot) of this server's time as the primary: \(leader.name)'s is copied"
