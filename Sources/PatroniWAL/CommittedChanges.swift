@@ -46,7 +46,7 @@ package struct ChangeReader {
             }
             if counts.inserted < 0 {
                 // INSERT … ON CONFLICT has taken back the row that it has just inserted.
-                open[record.transaction]?.changes.removeLast()
+                _ = open[record.transaction]?.changes.popLast()
                 return nil
             }
             let kind: Kind = counts.inserted > 0 ? .insert : counts.updated > 0 ? .update : .delete

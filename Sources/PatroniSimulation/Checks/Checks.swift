@@ -105,9 +105,7 @@ struct Checks {
             judge(promotion, world)
         }
         if let mixing = world.fleet.mixings.first {
-            let (standby, upstream) = (
-                world.members[mixing.standby.index].name, world.members[mixing.upstream.index].name
-            )
+            let (standby, upstream) = (world.fleet[mixing.standby].name, world.fleet[mixing.upstream].name)
             world.violate(.noMixing, "\(standby) takes the WAL of \(upstream) for the continuation of its own")
         }
     }
