@@ -135,7 +135,7 @@ actor Dashboard {
         let withStories = peers.needsStories(on: cluster.history?.rows.last?.timeline, at: time.now)
         let (asking, known) = (DashboardPeers(backend: backend, time: time), peers.answers)
         let others = missed.everybody.filter { $0.name != picture.name }
-        let leader = cluster.isUnlocked ? nil : cluster.leader?.name
+        let leader = cluster.leaderName
         Task {
             if leader == picture.name { ownWrites = await writes.newest() } else { ownWrites = nil }
             peers.learn(

@@ -13,7 +13,7 @@ struct SampleRing {
     mutating func add(_ snapshot: StatusSnapshot, at now: WallTime) -> JSON {
         var sample: JSONObject = ["t": .int(now.secondsSince1970), "leader": .null, "wal": .null]
         if let cluster = snapshot.cluster {
-            if !cluster.isUnlocked, let leader = cluster.leader { sample["leader"] = .string(leader.name.text) }
+            sample["leader"] = JSON(cluster.leaderName?.text)
             sample["wal"] = cluster.status.position.map { .int(Int64(clamping: $0.rawValue)) } ?? .null
             let lags = ClusterPage(cluster: cluster, settings: snapshot.settings).rows.compactMap { row in
                 if case .known(_, let lag)? = row.progress?.current {

@@ -19,7 +19,7 @@ struct WhyPage: Sendable {
             "member": .string(snapshot.name.text), "scope": .string(snapshot.scope), "at": .string(now.iso8601()),
             "role": .string(snapshot.role.rawValue), "state": .string(snapshot.state.rawValue),
         ]
-        out["leader"] = JSON(snapshot.cluster.flatMap { $0.isUnlocked ? nil : $0.leader?.name.text })
+        out["leader"] = JSON(snapshot.cluster?.leaderName?.text)
         out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
         if let trouble { out["trouble"] = .string(trouble) }
         if let sealing { out["sealed_failover"] = .object(sealing) }

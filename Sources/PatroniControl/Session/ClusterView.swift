@@ -51,5 +51,4 @@ struct ClusterView: Sendable {
 
 extension Cluster {
     var settings: ClusterSettings { ClusterSettings(dynamic: configuration?.values ?? JSONObject()) }
-    var leaderName: MemberName? { isUnlocked ? nil : leader?.name }
 }

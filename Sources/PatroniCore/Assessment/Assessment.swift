@@ -99,7 +99,7 @@ package struct Assessment: Sendable {
 
     /// While the store is away its leader key counts for nothing: the member that takes writes leads.
     static func leader(in facts: ClusterFacts) -> MemberName? {
-        let named = facts.cluster.isUnlocked ? nil : facts.cluster.leader?.name
+        let named = facts.cluster.leaderName
         guard facts.storeTrouble != nil else { return named }
         if let named, facts.answers[named]?.takesWrites != false { return named }
         return facts.answers.first { $0.value.takesWrites }?.key ?? named

@@ -42,7 +42,7 @@ extension Assessment {
     var etcdReports: [EtcdReport] {
         facts.answers.sorted { $0.key < $1.key }.compactMap { _, answer in
             guard answer.page != nil, var report = EtcdReport(answer.why?["etcd"]) else { return nil }
-            report.at = report.at + (.zero - answer.clockAhead)
+            report.at = report.at - answer.clockAhead
             return report
         }.sorted { $0.at > $1.at }
     }

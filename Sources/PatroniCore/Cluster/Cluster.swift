@@ -150,6 +150,8 @@ package struct Cluster: Sendable, Hashable {
     package func member(_ name: MemberName?) -> Member? { members.first { $0.name == name } }
     package var leaderMember: Member? { leader.flatMap { member($0.name) } }
     package var isUnlocked: Bool { leader == nil || leader?.name.text.isEmpty == true }
+    /// The holder of the leader key; an empty key has none.
+    package var leaderName: MemberName? { isUnlocked ? nil : leader?.name }
 
     /// Is there a key of this member's?
     package func hasMember(_ name: MemberName) -> Bool { members.contains { $0.name == name } }

@@ -25,16 +25,6 @@ package struct Handover: Sendable, Hashable, Codable {
     /// When `pg_control` was first seen to say "shut down".
     package var since: Moment
 
-    package init(
-        me: MemberName, cluster: Cluster, settings: ClusterSettings, checkpoint: ShutdownCheckpoint, since: Moment
-    ) {
-        self.me = me
-        self.cluster = cluster
-        self.settings = settings
-        self.checkpoint = checkpoint
-        self.since = since
-    }
-
     package enum Answer: Sendable, Hashable, Codable {
         /// The member `to` has everything. Release the key now, with the position of the last record.
         case release(to: MemberName, position: LSN)

@@ -21,7 +21,7 @@ package struct LiveCluster: Sendable, Hashable {
         self.shortestLease = shortestLease ?? settings.ttl
     }
 
-    package var leader: MemberName? { cluster.isUnlocked ? nil : cluster.leader?.name }
+    package var leader: MemberName? { cluster.leaderName }
 
     /// Members that have not answered; they may live or not.
     package var silent: [MemberName] { cluster.members.map(\.name).filter { reports[$0] == nil } }

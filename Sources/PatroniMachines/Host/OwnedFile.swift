@@ -22,12 +22,7 @@ enum OwnedFile {
             unlink(temporary)
         }
         try grant(descriptor, temporary, to: readers, isFolder: false)
-        var rest = Array(text.utf8)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            guard count >= 0 || errno == EINTR else { throw failure("write", temporary) }
-            rest = rest.dropFirst(max(0, count))
-        }
+        try MachineFailure.catching { try DurableFile.append(ArraySlice(text.utf8), to: descriptor, temporary) }
         guard fsync(descriptor) == 0 else { throw failure("flush", temporary) }
         try MachineFailure.catching { try DurableFile.move(temporary, to: path) }
     }

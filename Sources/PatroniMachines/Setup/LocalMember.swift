@@ -34,9 +34,11 @@ struct LocalMember: Sendable {
             scope: configuration.scope ?? "", group: configuration.citus?.group)
         do throws(StoreFailure) {
             let store = try StoreFactory.make(configuration: place, isControl: true, time: time, logger: quiet)
-            let cluster = try await store.readCluster(by: time.now + .seconds(10))
+            let read = await Result.of { () async throws(StoreFailure) in
+                try await store.readCluster(by: time.now + .seconds(10))
+            }
             await store.close()
-            return cluster
+            return try read.get()
         } catch { throw MachineFailure("the store can't be read: \(error)") }
     }
 
