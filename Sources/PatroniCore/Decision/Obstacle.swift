@@ -68,7 +68,7 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
         case .backingOff: "waits, its own promotion was just called off"
         case .settlingDown(let left):
             "has received something just now and waits \(left.wholeSeconds) s for the leader to come back"
-        case .notInFailsafeMap: "is not listed in /failsafe"
+        case .notInFailsafeMap: "is not listed in /failsafe: if all listed members are down, set failsafe_mode=false"
         case .promised(let others):
             "waits because it lets \(others.map(\.text).joined(separator: " or ")) go on without the store"
         case .undecided: "does not know yet whether the leader key is its own"

@@ -65,5 +65,6 @@ enum RaceOnRequest {
 
     private static func isAble(_ peer: PeerStatus, _ now: Situation) -> Bool {
         now.candidacy.lastingObstacle(for: peer) == nil && peer.answer?.position != nil
+            && !RaceUnderFailsafe.isLeftOut(peer.name, now)
     }
 }

@@ -4,10 +4,9 @@ enum RaceUnderFailsafe {
     static let rules: [Rule] = [
         Rule(
             "not-in-failsafe-map",
-            "A primary without the store would not ask this member, so it must not take over (HA-092); an operator may insist."
+            "A primary without the store would not ask this member and go on, so not even a manual failover promotes it (HA-092)."
         ) { now in
-            isLeftOut(now.me, now) && !LeaderRace.isManualFailoverToUs(now)
-                ? .settled(.notInFailsafeMap, again: .seconds(1)) : nil
+            isLeftOut(now.me, now) ? .settled(.notInFailsafeMap, again: .seconds(1)) : nil
         },
         Rule(
             "may-have-promised",

@@ -126,6 +126,8 @@ enum OnceFailed {
         HistoryName(seed: 10_009_622, mode: .brief),
         // A leader that woke up after a takeover wrote its name into the new leader's successors.
         HistoryName(seed: 30, mode: .successors),
+        // A manual failover promoted a member outside /failsafe, beside a primary that went on without the store.
+        HistoryName(seed: 10_016_105, mode: .brief),
     ]
 
     /// Known failures without a fix. Runs report them, but they don't fail unrelated changes.

@@ -92,10 +92,15 @@ import Testing
             }, world: { $0.peers = [.primary("gamma")] }, fires: "leader-race/primary-alive",
             then: .settles(.primaryStillAlive("gamma"))),
         Row(
-            "an operator may insist",
+            "a manual failover changes nothing: alpha may go on without asking us",
             beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }.asked(.failover(to: "beta")),
-            fires: "leader-race/we-are-the-candidate", doing: [.acquireLeaderKey, .clearFailoverRequest],
-            then: .begins(.promote)),
+            fires: "leader-race/not-in-failsafe-map", then: .settles(.notInFailsafeMap)),
+        Row(
+            "a candidate outside the map is not waited for",
+            beta.cluster {
+                $0.failsafe = ["alpha": "http://alpha:8008/patroni", "beta": "http://beta:8008/patroni"]
+            }.asked(.failover(to: "gamma")), world: { $0.peers = [.standby("gamma", at: 100)] },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderKey, .clearFailoverRequest], then: .begins(.promote)),
         Row(
             "an empty map is none", beta.cluster { $0.failsafe = [:] }, fires: "leader-race/healthiest",
             doing: [.acquireLeaderKey], then: .begins(.promote)),
