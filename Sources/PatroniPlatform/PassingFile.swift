@@ -21,7 +21,8 @@ package enum PassingFile {
     }
 
     /// A text of the same length goes into the file itself: ext4 answers a rename over a file with a write to the disk. Linux
-    /// ends a killed writer between two pages only, so the text has to fit into one. A file with another link is a copy's, too.
+    /// ends a killed writer between two pages only, so the text has to fit into one. A file with a second hard link is
+    /// replaced instead, so that a linked copy of the directory keeps its own text.
     private static func overwrite(_ path: String, with bytes: [UInt8]) -> Bool {
         let fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
         guard fd >= 0 else { return false }

@@ -135,7 +135,7 @@ struct SwitchoverCommand: Sendable {
         while time.now < deadline {
             await time.sleep(until: min(deadline, time.now + .milliseconds(250)))
             guard let cluster = try? await backend.readCluster() else { continue }
-            if let winner = cluster.leader?.name, !cluster.isUnlocked, winner != self.cluster.leader?.name {
+            if let winner = cluster.leaderName, winner != self.cluster.leader?.name {
                 return .text(200, Self.result(request, winner: winner))
             }
             if cluster.failover == nil { return .text(503, "\(request.action.title) failed") }

@@ -12,8 +12,8 @@ import PatroniPorts
 
 /// The real files; a simulator has its own host.
 struct RealHost: AgentHost {
-    var reports: ServiceReports?
-    var access: Access?
+    private(set) var reports: ServiceReports?
+    private(set) var access: Access?
 
     /// The parts that log in to a store or to other members.
     struct Access: Sendable {

@@ -4,7 +4,7 @@ enum RaceUnderFailsafe {
     static let rules: [Rule] = [
         Rule(
             "not-in-failsafe-map",
-            "A primary without the store would not ask this member and go on, so not even a manual failover promotes it (HA-092)."
+            "A primary without the store would go on without asking this member, so not even a manual failover promotes it (HA-092)."
         ) { now in
             isLeftOut(now.me, now) ? .settled(.notInFailsafeMap, again: .seconds(1)) : nil
         },

@@ -14,7 +14,7 @@ extension Situation {
 
     /// Nil when the store is silent.
     package var cluster: Cluster? { if case .cluster(let cluster) = observation.store { cluster } else { nil } }
-    package var leader: MemberName? { cluster?.isUnlocked == false ? cluster?.leader?.name : nil }
+    package var leader: MemberName? { cluster?.leaderName }
     package var isUnlocked: Bool { cluster?.isUnlocked ?? false }
     package var holdsLeaderKey: Bool { leader == me }
     package var request: FailoverRequest? { cluster?.failover }

@@ -18,7 +18,7 @@ extension Agent {
     private func isQuiet(_ copy: Cluster) -> Bool {
         // The store's server behind the copy may be the last to hear that the leader is gone.
         guard serverSight.receiver.silentSince == nil, contact.silence.missed(at: now) == nil else { return false }
-        guard let leader = copy.leader?.name, !copy.isUnlocked, leader == cluster?.leader?.name else { return false }
+        guard let leader = copy.leaderName, leader == cluster?.leader?.name else { return false }
         guard copy.failover == nil, copy.initialize.identifier != nil else { return false }
         return lease.isValid(at: now) == (leader == me)
     }

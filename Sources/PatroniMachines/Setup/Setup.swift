@@ -5,7 +5,7 @@ import PatroniPlatform
 
 struct Setup {
     let host: Host
-    var machine: MachineRecord
+    private(set) var machine: MachineRecord
     private var layout: Layout { host.layout }
 
     /// What will be done, in the operator's words.

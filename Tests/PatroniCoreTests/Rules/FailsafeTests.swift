@@ -96,6 +96,11 @@ import Testing
             beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }.asked(.failover(to: "beta")),
             fires: "leader-race/not-in-failsafe-map", then: .settles(.notInFailsafeMap)),
         Row(
+            "with failsafe mode switched off, a member outside the map leads",
+            beta.cluster { $0.failsafe = ["alpha": "http://alpha:8008/patroni"] }
+                .settings { $0.isFailsafeModeEnabled = false },
+            fires: "leader-race/healthiest", doing: [.acquireLeaderKey], then: .begins(.promote)),
+        Row(
             "a candidate outside the map is not waited for",
             beta.cluster {
                 $0.failsafe = ["alpha": "http://alpha:8008/patroni", "beta": "http://beta:8008/patroni"]
