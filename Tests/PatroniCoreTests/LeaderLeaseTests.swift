@@ -255,5 +255,7 @@ import Testing
         #expect(lease.limitForTasks != .unlimited)
         lease.promotionIsTold()
         #expect(lease.limitForTasks == .unlimited)
+        lease.taskIsCalledOff()
+        #expect(lease.limitForTasks != .unlimited)
     }
 }

@@ -36,7 +36,8 @@ enum JobInProgress {
                 guard let job = now.job, !job.isDemotion, now.memory.bootstrap == .notOurs, hasLostTheKey(now) else {
                     return nil
                 }
-                if now.isPaused, job != .promote || now.observation.job?.isPastReturn == true { return nil }
+                let isBeforeOrder = job == .promote && now.observation.job?.isPastReturn != true
+                if now.isPaused, !isBeforeOrder, !now.hasUnfinishedPromotion { return nil }
                 guard now.mayBeWritable || now.willBeWritable else { return nil }
                 return .act(.cancelJob, because: job == .promote ? .promotionLost : .jobLost(job))
             },

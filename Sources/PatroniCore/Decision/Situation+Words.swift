@@ -77,6 +77,10 @@ extension Situation {
         }
     }
 
+    /// A promotion is under way, and PostgreSQL is seen to be a standby still. Maintenance mode spares a primary that exists, not
+    /// this one: it may replay WAL for minutes, and open beside a leader that was chosen meanwhile.
+    var hasUnfinishedPromotion: Bool { job == .promote && running?.isPrimary == false }
+
     /// This cluster replicates from another one, and has no primary of its own (HA-221).
     package var isStandbyCluster: Bool { settings.isStandbyCluster }
     /// Running as the leader of a standby cluster.

@@ -4,8 +4,12 @@ enum StoreSilent {
     static let table = RuleTable(
         "store-silent", "The store could not be read this turn.", when: { $0.cluster == nil },
         [
-            Rule("paused", "In maintenance mode nothing is stopped on its own, store or no store (HA-416).") { now in
-                guard now.isPaused, case .silent(let failure) = now.observation.store else { return nil }
+            Rule(
+                "paused",
+                "In maintenance mode no primary is stopped, store or no store (HA-416); only a promotion still needs its lease."
+            ) { now in
+                guard now.isPaused, !now.hasUnfinishedPromotion, case .silent(let failure) = now.observation.store
+                else { return nil }
                 return .settled(.storeSilent(failure))
             },
             Rule("already-demoting", "The stop is under way; a second one would not be faster.") { now in

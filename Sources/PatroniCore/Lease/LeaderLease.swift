@@ -43,7 +43,7 @@ package struct LeaderLease: Sendable, Hashable {
     private var hasWrittenLast = false
     /// The task that is under way.
     private var task: Job?
-    /// PostgreSQL has been told to promote. The promotion may not be complete yet.
+    /// PostgreSQL has been told to promote, and is meant to go through with it. The promotion may not be complete yet.
     package private(set) var isPromotionTold = false
     /// Until when all other members have agreed that this primary goes on without the store.
     package private(set) var agreedUntil: Moment?
@@ -237,6 +237,9 @@ package struct LeaderLease: Sendable, Hashable {
     }
 
     package mutating func promotionIsTold() { isPromotionTold = true }
+
+    /// The rules end the task. A promotion is bound to the lease again, so that it stops its server in maintenance mode too.
+    package mutating func taskIsCalledOff() { isPromotionTold = false }
 
     /// The next look at PostgreSQL shows the task's result; until then PostgreSQL may be a primary.
     package mutating func ends(_ task: Job) {

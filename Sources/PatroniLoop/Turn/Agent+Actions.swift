@@ -58,6 +58,7 @@ extension Agent {
             return .done(action)
         case .cancelJob:
             log.warning("\(reason.text(me))")
+            lease.taskIsCalledOff()
             return .ended(action, await cancelJob())
         }
     }

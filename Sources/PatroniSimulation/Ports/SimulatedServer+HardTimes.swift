@@ -26,19 +26,25 @@ extension SimulatedServer {
     }
 
     /// The first part of a promotion with a long replay.
-    func replayForPromotion(by deadline: Moment, told: @Sendable () async -> Void) async throws(JobFailure) {
+    func replayForPromotion(
+        _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
+    ) async throws(JobFailure) {
         let span = world.members[member].replayTakes
         try ask(asPrimary: true)
         await told()
         try? await endReceiver(by: deadline)
-        world.members[member].replayEnds = world.now + span
+        let end = world.now + span
+        world.members[member].replayEnds = end
         tell("PostgreSQL has \(span.inSeconds) s to replay before it is a primary")
         let isThrough = await pass(span...span)
         if own.isDead { throw JobFailure("the agent is gone") }
         world.members[member].replayEnds = nil
-        if !isThrough || Permission.current.isCalledOff {
-            world.putDown(member)
-            throw JobFailure("called off during the promotion")
-        }
+        if isThrough, !Permission.current.isCalledOff { return }
+        try endIfTooLate(isOpen: false)
+        // Calling the job off doesn't take the order back: a server that is left running finishes its promotion.
+        world.checks.agentPromotes(world, own)
+        let left = max(end, world.now) - world.now
+        try model { fleet throws(ModelFailure) in try fleet.promote(id, to: claim.new, takes: left, at: world.now) }
+        throw JobFailure("called off during the promotion")
     }
 }

@@ -52,7 +52,7 @@ extension SimulatedServer {
         if Task.isCancelled { throw JobFailure("called off while starting") }
     }
 
-    private func endIfTooLate(isOpen: Bool) throws(JobFailure) {
+    func endIfTooLate(isOpen: Bool) throws(JobFailure) {
         let (permission, now) = (Permission.current, time.now)
         let isLate = permission.isPrimaryOver(at: now) || permission.isCalledOff && !isOpen
         guard permission.isPrimaryLimited, isLate, world.fleet[id].hasPostmaster else { return }
@@ -95,7 +95,7 @@ extension SimulatedServer {
         _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
     ) async throws(JobFailure) {
         let replays = hasLongReplay
-        if replays { try await replayForPromotion(by: deadline, told: told) }
+        if replays { try await replayForPromotion(claim, by: deadline, told: told) }
         await work(.milliseconds(1)...(.milliseconds(10)))
         try ask(asPrimary: true)
         world.checks.agentPromotes(world, own)

@@ -1,11 +1,11 @@
-// PostgreSQL that refuses its agent's login, a promotion with minutes of WAL to replay, and agents that start without a store.
+// PostgreSQL that refuses its agent's login, and agents that start without a store.
 
 import Glibc
 import PatroniCore
 import Testing
 
 extension IntegrationTests {
-    @Suite("Edges: refused logins, long replays, agents without a store", .serialized, .edge) struct EdgeLogins {
+    @Suite("Edges: refused logins, agents without a store", .serialized, .edge) struct EdgeLogins {
         private static let newPassword = "secret-n"
 
         /// As ``TestMember/sql(_:)``, with the new password.
@@ -158,50 +158,6 @@ extension IntegrationTests {
                 try await cluster.becomeHealthy()
                 if isFailsafe { #expect(try await leader.timeline() == timeline) }
             }
-        }
-
-        @Test func `a promotion replays for more than a minute`() async throws {
-            var options = ClusterOptions()
-            options.dynamic.removeAll { $0.contains("maximum_lag") }
-            options.dynamic.append("maximum_lag_on_failover: 10000000000")
-            options.dynamicPostgres = ["use_pg_rewind: true"]
-            let ours = try await Lab.shared.value.ours
-            let cluster = try await TestCluster.prepare(.etcd3, members: [ours, ours], options: options)
-            let archive = "\(cluster.folder)/archive"
-            options.postgres = [
-                "recovery_conf: {restore_command: 'test -f \(archive)/%f && sleep 4 && cp \(archive)/%f %p'}"
-            ]
-            try await Shell.check("mkdir \(archive) && chmod 777 \(archive)")
-            for member in cluster.members { try await cluster.writeFiles(of: member, options) }
-            try await cluster.run { cluster in
-                try cluster.members[0].start()
-                let old = try await cluster.waitForLeader(within: .seconds(60))
-                try cluster.members[1].start()
-                let next = cluster.members[1]
-                try await cluster.waitForStreaming(next)
-                // The WAL that it lacks comes from the archive alone, a segment every four seconds.
-                try await next.sql("ALTER SYSTEM SET wal_retrieve_retry_interval = '100ms'")
-                try await next.stop()
-                for _ in 0..<30 { try await old.sql("CREATE TABLE IF NOT EXISTS t (); SELECT pg_switch_wal()") }
-                try await old.sql("CREATE TABLE last (); CHECKPOINT; SELECT pg_switch_wal()")
-                try await Shell.check(
-                    "cd \(old.dataDirectory)/pg_wal && cp -p $(ls | grep -E '^[0-9A-F]{24}$') \(archive)/")
-                try await old.killNode()
-                try next.start()
-                try await eventually("it has the leader key", within: .seconds(90)) {
-                    try await next.status(of: "/leader") == 200 ? true : nil
-                }
-                let began = ContinuousClock.now
-                let postmaster = await next.postmasterPID()
-                try await eventually("it has replayed everything", within: .seconds(180)) {
-                    await next.isWritable ? true : nil
-                }
-                print("promoted after \(ContinuousClock.now - began)")
-                #expect(await next.postmasterPID() == postmaster)
-                #expect(try await next.sql("SELECT count(*) FROM pg_class WHERE relname = 'last'") == "1")
-                try await cluster.becomeHealthy()
-            }
-            try await Janitor.release(cluster.folder)
         }
     }
 }

@@ -87,6 +87,13 @@ import Testing
             "even when PostgreSQL has been told of it", .standby.busy(.promote, isPastReturn: true),
             fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.lookingAgain)),
         Row(
+            "and in maintenance mode, while it is still a standby", .standby.paused.busy(.promote, isPastReturn: true),
+            fires: "job-in-progress/lost-the-key", doing: [.cancelJob], then: .settles(.lookingAgain)),
+        Row(
+            "paused: a promotion that has come through is left alone",
+            .primary.ledBy("beta").paused.busy(.promote, isPastReturn: true), fires: "job-in-progress/wait",
+            then: .settles(.jobInProgress(.promote))),
+        Row(
             "a promotion that has come through beside another leader is undone",
             .primary.ledBy("beta").busy(.promote, isPastReturn: true), fires: "job-in-progress/lost-the-key",
             doing: [.cancelJob], then: .begins(.demote(.immediateWithoutKey))),

@@ -11,6 +11,17 @@ import Testing
             "paused: a primary goes on without the store, lease or no lease", .primary.paused.storeSilent.noLease,
             fires: "store-silent/paused", then: .settles(.storeSilent(.noAnswer))),
         Row(
+            "paused: a promotion that still replays WAL ends with its lease",
+            .standby.paused.storeSilent.lease(1).busy(.promote, isPastReturn: true),
+            fires: "store-silent/free-the-hands", doing: [.cancelJob], then: .settles(.storeSilent(.noAnswer))),
+        Row(
+            "paused: until then it goes on", .standby.paused.storeSilent.lease(12).busy(.promote, isPastReturn: true),
+            fires: "store-silent/lease-valid", then: .settles(.storeSilentLeaseValid(left: .seconds(12), .noAnswer))),
+        Row(
+            "paused: a promotion that has come through is a primary, and stays",
+            .primary.paused.storeSilent.noLease.busy(.promote, isPastReturn: true),
+            fires: "store-silent/paused", then: .settles(.storeSilent(.noAnswer))),
+        Row(
             "a demotion under way is not called off", .primary.storeSilent.noLease.busy(.demote(.offline)),
             fires: "store-silent/already-demoting", then: .settles(.jobInProgress(.demote(.offline)))),
         Row(
