@@ -48,8 +48,15 @@ enum UnheardLeader {
         {
             return name
         }
-        guard now.settings.isSynchronous, now.mayBeWritable else { return nil }
-        return cluster.successor(of: now.me, in: TakeoverList(cluster.sync))
+        guard now.mayBeWritable else { return nil }
+        // A primary stands still while /sync names its successor, whatever synchronous_mode says by now. It can't rewrite the key
+        // then, so it would stand still for ever.
+        if now.observation.sealing.isReplaced, !now.settings.isSynchronous || now.running == nil,
+            let name = cluster.sync.leader, !name.matches(now.me)
+        {
+            return name
+        }
+        return now.settings.isSynchronous ? cluster.successor(of: now.me, in: TakeoverList(cluster.sync)) : nil
     }
 
     private static func mayFollow(_ member: Member, _ now: Situation) -> Bool {

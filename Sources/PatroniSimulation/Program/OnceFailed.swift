@@ -128,6 +128,10 @@ enum OnceFailed {
         HistoryName(seed: 30, mode: .successors),
         // A manual failover promoted a member outside /failsafe, beside a primary that went on without the store.
         HistoryName(seed: 10_016_105, mode: .brief),
+        // A primary that was replaced in /sync took the free leader key after synchronous mode had ended, and stood still for ever.
+        HistoryName(seed: 10_057_824, mode: .brief),
+        // In maintenance mode a promotion with a long replay outlasted its lease, and ended beside the next leader.
+        HistoryName(seed: 10_090_247, mode: .brief),
     ]
 
     /// Known failures without a fix. Runs report them, but they don't fail unrelated changes.

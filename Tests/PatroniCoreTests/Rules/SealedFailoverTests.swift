@@ -34,6 +34,13 @@ extension Observation {
         cluster { $0.change("gamma") { change(&$0) } }
     }
 
+    /// alpha holds the leader key again; the `/sync` that its heartbeats carried has been replaced by beta's.
+    fileprivate static func replaced(_ mode: SynchronousMode) -> Observation {
+        primary.settings { $0.synchronousMode = mode }
+            .cluster { $0.sync = SyncState(leader: "beta", standbys: [], version: KeyVersion(6)) }
+            .sealing { $0.isReplaced = true }
+    }
+
     /// alpha, the leader, whom nobody answers.
     fileprivate static var unheard: Observation {
         primary.settings { $0.synchronousMode = .quorum }.cluster { cluster in
@@ -138,6 +145,13 @@ extension Seal {
             "another member has taken over in /sync",
             .unheard.cluster { $0.sync = SyncState(leader: "beta", standbys: ["gamma"], version: KeyVersion(6)) }
                 .with { $0.sealing.isHeard = true },
+            fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
+        Row(
+            "it has taken over, has lost the key again, and synchronous mode has ended", .replaced(.off),
+            fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
+        Row(
+            "a replaced primary that stands still gives the key up in synchronous mode too",
+            .replaced(.on).server(.unresponsive("timeout")), memory: { $0.wasPrimary() },
             fires: "unheard-leader/replaced", then: .begins(.demote(.immediate))),
         Row(
             "one standby alone can't lead without the leader", .unheard.gamma { $0.sealing?.missed = nil },
