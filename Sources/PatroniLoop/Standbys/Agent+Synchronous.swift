@@ -132,7 +132,7 @@ extension Agent {
 
     private func reportStalled(since before: ConfirmationProgress, _ view: SynchronousReplication.View) {
         for stream in view.status.streams where synchronous.steps.progress.isStalled(stream.name) {
-            guard !before.isStalled(stream.name) else { continue }
+            guard !stream.isStranger, !before.isStalled(stream.name) else { continue }
             let patience = ConfirmationProgress.patience(settings).wholeSeconds
             log.warning(
                 "\(stream.name) is connected but has confirmed nothing for \(patience) s: commits shall not wait for it until it has caught up"
