@@ -121,6 +121,21 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a member outside /failsafe is no candidate in failsafe mode`(_ isFailsafe: Bool) async throws {
+        try await withAPI { rig in
+            var cluster = threeMembers(["failsafe_mode": .bool(isFailsafe)])
+            cluster.failsafe = ["p0": "http://p0:8008/patroni", "p2": "http://p2:8008/patroni"]
+            rig.backend.change {
+                $0.cluster = .success(cluster)
+                $0.peers = []
+            }
+            let answer = try await rig.ask(.post, "/switchover", #"{"leader": "p0"}"#)
+            #expect(answer.status == 412)
+            #expect(rig.backend.calls == [isFailsafe ? "ask p2" : "ask p1,p2"])
+        }
+    }
+
     @Test func `a good switchover is written, the loop is woken, and the result is told`() async throws {
         try await withAPI { rig in
             rig.backend.change {

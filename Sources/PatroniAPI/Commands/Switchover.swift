@@ -107,7 +107,11 @@ struct SwitchoverCommand: Sendable {
     }
 
     private func check(_ request: SwitchoverRequest) async throws(Rejection) {
-        let members = try candidates(for: request)
+        let members = try candidates(for: request).filter { member in
+            guard Candidacy(cluster, settings).isOutsideFailsafe(member.name) else { return true }
+            log.warning("\(member.name) \(Obstacle.notInFailsafeMap)")
+            return false
+        }
         let peers = await backend.peerStatus(of: members)
         // Judged by the members' own status (API-153).
         let candidacy = Candidacy(nil, settings)

@@ -26,6 +26,12 @@ package struct Candidacy: Sendable {
         return !sync.contains(name)
     }
 
+    /// A primary without the store would go on without asking this member, so it never leads (HA-092).
+    package func isOutsideFailsafe(_ name: MemberName) -> Bool {
+        guard settings.isFailsafeModeEnabled, let map = cluster?.failsafe else { return false }
+        return !map.isEmpty && map[name] == nil
+    }
+
     /// A new primary writes itself into `/sync` first. So no other member has led since this one did.
     func hasLedLast(_ name: MemberName) -> Bool {
         settings.isSynchronous && cluster?.sync.leader?.matches(name) == true
@@ -42,7 +48,8 @@ package struct Candidacy: Sendable {
     package func lastingObstacle(for peer: PeerStatus) -> Obstacle? {
         guard let answer = peer.answer else { return .unreachable }
         if !(cluster?.member(peer.name)?.tags ?? answer.tags).mayLead { return .notAllowed }
-        return answer.hasWatchdogFailed ? .watchdog : nil
+        if answer.hasWatchdogFailed { return .watchdog }
+        return isOutsideFailsafe(peer.name) ? .notInFailsafeMap : nil
     }
 
     /// Why the member could not take over now; nil when it could (HA-111).

@@ -103,7 +103,7 @@ enum RaceComparison {
     /// A member that the last leader did not list in `/failsafe` waits for another one to lead. It may still have more WAL: it
     /// went on streaming while it was cut off from the store.
     private static func mayRace(_ peer: PeerStatus, _ now: Situation) -> Bool {
-        !RaceUnderFailsafe.isLeftOut(peer.name, now)
+        !now.candidacy.isOutsideFailsafe(peer.name)
     }
 
     private static func tags(_ peer: PeerStatus, _ answer: PeerAnswer, _ now: Situation) -> Tags {

@@ -65,6 +65,5 @@ enum RaceOnRequest {
 
     private static func isAble(_ peer: PeerStatus, _ now: Situation) -> Bool {
         now.candidacy.lastingObstacle(for: peer) == nil && peer.answer?.position != nil
-            && !RaceUnderFailsafe.isLeftOut(peer.name, now)
     }
 }

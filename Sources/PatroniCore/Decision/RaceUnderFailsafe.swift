@@ -6,7 +6,7 @@ enum RaceUnderFailsafe {
             "not-in-failsafe-map",
             "A primary without the store would go on without asking this member, so not even a manual failover promotes it (HA-092)."
         ) { now in
-            isLeftOut(now.me, now) ? .settled(.notInFailsafeMap, again: .seconds(1)) : nil
+            now.candidacy.isOutsideFailsafe(now.me) ? .settled(.notInFailsafeMap, again: .seconds(1)) : nil
         },
         Rule(
             "may-have-promised",
@@ -27,9 +27,4 @@ enum RaceUnderFailsafe {
             return .settled(.mayHavePromised(doubtful), again: min(end - now.observation.now, .seconds(1)))
         },
     ]
-
-    static func isLeftOut(_ member: MemberName, _ now: Situation) -> Bool {
-        guard now.settings.isFailsafeModeEnabled, let map = now.cluster?.failsafe else { return false }
-        return !map.isEmpty && map[member] == nil
-    }
 }

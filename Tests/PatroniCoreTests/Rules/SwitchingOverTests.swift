@@ -36,6 +36,10 @@ import Testing
                 cluster.change("gamma") { $0 = $0.tagged("nofailover") }
             }, fires: "switching-over/nobody-can", doing: [.clearFailoverRequest], then: .settles(.leading)),
         Row(
+            "a candidate that /failsafe doesn't list would never take the key",
+            .primary.failsafeOn.asked(.failover(to: "gamma")).cluster { $0.failsafe?["gamma"] = nil },
+            fires: "switching-over/nobody-can", doing: [.clearFailoverRequest], then: .settles(.leading)),
+        Row(
             "a candidate too far behind",
             .primary.cluster { $0.status.position = LSN(5_000_000) }.asked(.failover(to: "gamma")),
             fires: "switching-over/nobody-can", doing: [.clearFailoverRequest], then: .settles(.leading)),
