@@ -1,5 +1,6 @@
 // One client's connection: takes requests one after another, bounded in size and time, and writes the answers.
 
+import Glibc
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -193,6 +194,7 @@ final class ServerConnection: ChannelDuplexHandler {
             self.waitForNext(context)
         }
         move(context, isSilent: false, settings.limits.writeTimeout)
+        if !keeps, !isTLS { holdUntilClosed(context) }
         write(bytes, context, promise: promise)
         settings.log.debug(
             """
@@ -200,6 +202,12 @@ final class ServerConnection: ChannelDuplexHandler {
             \(head.version.minor)" \(response.status) - latency: \
             \(Self.milliseconds(server.time.now - incoming.started)) ms
             """)
+    }
+
+    /// The end of the answer and the end of the connection leave in one packet, which saves a health check a fifth of its cost.
+    /// Not with TLS: its closing waits for the client, which would wait for the answer.
+    private func holdUntilClosed(_ context: ChannelHandlerContext) {
+        try? context.channel.syncOptions?.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_CORK)), value: 1)
     }
 
     /// Sends the stream piece by piece until it or the connection ends. The connection counts as silent: it is closed first
