@@ -38,7 +38,7 @@ struct SimulatedMember {
     var isPutDown = false
     /// The fencer's deadline.
     var safeUntil: Moment?
-    /// The deadline was lifted in maintenance mode, so the fencer does nothing until the next lease.
+    /// The deadline was lifted in maintenance mode, and neither a new lease nor the fencer has come since.
     var isSpared = false
     /// The agent holds its PostgreSQL: the processes are stopped.
     var isHeld = false

@@ -13,8 +13,10 @@ struct SimulatedGuard: LeaseGuard {
         let late: Duration = world.plan.spoil == .guardArmedLate ? .seconds(15) : .zero
         var end = end
         if world.plan.spoil == .fencesByLeaseAlone, end != nil, case .held(let lease) = own.lease { end = lease }
+        let clock = world.members[own.member].clock
         world.allowWrites(
-            own.member, until: end.map { world.members[own.member].clock.global($0 - Fencing.margin) + late })
+            own.member, until: end.map { clock.global($0 - Fencing.margin) + late },
+            byLease: own.lease.isValid(at: clock.local(world.now)))
     }
 
     func holdsWrites(from moment: Moment?) {
@@ -29,10 +31,11 @@ struct SimulatedGuard: LeaseGuard {
 }
 
 extension World {
-    fileprivate func allowWrites(_ member: Int, until end: Moment?) {
+    fileprivate func allowWrites(_ member: Int, until end: Moment?, byLease: Bool) {
         // In maintenance mode a primary is never stopped, and the checks don't count it as a second writer until its
-        // next lease.
-        members[member].isSpared = end == nil && (members[member].isSpared || members[member].wasPaused)
+        // next lease, or until the end of the one turn that it gets to renew a lease that has run out.
+        if end == nil, members[member].wasPaused { members[member].isSpared = true }
+        if end != nil, byLease { members[member].isSpared = false }
         guard members[member].safeUntil != end else { return }
         members[member].safeUntil = end
         if let end { at(end) { self.strike(member, end) } }
@@ -48,6 +51,7 @@ extension World {
 
     private func strike(_ member: Int, _ deadline: Moment) {
         guard members[member].safeUntil == deadline else { return }
+        members[member].isSpared = false
         if plan.spoil == .sparesSessions, !members[member].isHalfStruck {
             // Only the postmaster has ended: connected sessions continue to write for a while.
             members[member].isHalfStruck = true
