@@ -129,8 +129,8 @@ struct Checks {
             } ?? false
         if isManual {
             world.fleet.giveUpWhatIsMissing(on: promotion.server)
-            // The operator has chosen which history counts. A timeline with the recorded number is not recorded again.
-            if promotion.timeline == world.store.cluster.timeline { recorded = nil }
+            // The operator has chosen which history counts, whether or not the new primary lives to record it.
+            if let recorded, world.fleet[promotion.server].files?.log.holds(recorded) == false { self.recorded = nil }
         } else if !promotion.lost.isEmpty {
             world.violate(.noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lost)")
         }
