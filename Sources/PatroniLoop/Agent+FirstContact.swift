@@ -17,7 +17,7 @@ extension Agent {
         let patience = note.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
         do throws(StoreFailure) {
             let cluster = try await parts.store.readCluster(by: now + (patience ?? settings.retryTimeout))
-            storeSight.met()
+            meet(cluster)
             if let twin = cluster.member(me), await parts.members.isAlive(twin, by: now + .seconds(3)) {
                 throw StoreFailure(.denied, Reason.nameIsTaken.text(me))
             }
@@ -26,15 +26,24 @@ extension Agent {
             if isShuttingDown { return false }
             log.error("waiting on DCS: \(error)")
             serverSight.see(await lookInTime(since: now))
-            if let note { inherit(note) }
+            if let note {
+                memory.formerAgentHasLed()
+                inherit(note)
+            }
         }
         return !isShuttingDown
+    }
+
+    /// This agent's first view of the store.
+    private func meet(_ cluster: Cluster) {
+        storeSight.met()
+        if cluster.leaderName == me { memory.formerAgentHasLed() }
     }
 
     /// The store was away when this agent began, and is back: it may show another running agent of the same name.
     func isNameTaken() async -> Bool {
         guard !storeSight.hasBeenMet, let cluster else { return false }
-        storeSight.met()
+        meet(cluster)
         // By now this agent itself answers at its own address.
         guard let twin = cluster.member(me), twin.apiURL != local.restAPI.apiURL else { return false }
         return await parts.members.isAlive(twin, by: now + .seconds(1))

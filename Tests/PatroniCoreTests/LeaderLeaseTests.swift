@@ -196,6 +196,15 @@ import Testing
         #expect(standby.news(since: harmless, at: late) == .until(.start + .seconds(30)))
     }
 
+    @Test func `an earlier agent's deadline for a standby stays until the store has answered`() {
+        var lease = LeaderLease()
+        lease.look(at: .standby())
+        #expect(lease.deadline == nil)
+        lease.look(at: .healthy, me: "beta")
+        lease.look(at: .standby())
+        #expect(lease.deadline == .unlimited)
+    }
+
     @Test func `an answer from before the key was given up is worth nothing`() throws {
         var lease = LeaderLease()
         let earlyAsked = lease.askForKey(at: .start, me: "alpha")

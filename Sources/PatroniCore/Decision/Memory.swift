@@ -45,6 +45,9 @@ package struct Memory: Sendable, Hashable, Codable {
     package var slotsCopiedAt: Moment?
     /// This agent has seen a postmaster here.
     package private(set) var hasRun: Bool?
+    /// The postmaster is from the time of an agent that held the leader key, and may have been told to promote. Nil:
+    /// nothing has shown it or ruled it out.
+    package private(set) var mayInheritPromotion: Bool?
     private var wasRunning = false
     private var wasPaused = false
 
@@ -124,6 +127,9 @@ extension Memory {
         wasPaused = now.settings.isPaused
         noteReplay(now)
         if now.server != .stopped { hasRun = true }
+        if now.server == .stopped || now.server.isPrimary || now.settings.isPaused || now.settings.isStandbyCluster {
+            mayInheritPromotion = false
+        }
         switch now.server {
         case .running(let server):
             samplePosition(server.position, now)
@@ -275,6 +281,7 @@ extension Memory {
         case .demote:
             // A server that could not be stopped keeps its role, and has to be stopped again.
             if failure != nil { break }
+            mayInheritPromotion = false
             // The old primary may hold WAL that no standby has received (HA-145), on a timeline that an earlier agent has begun.
             if role == .primary, ownTimeline == nil { ownTimeline = .left }
             role = .demoted
@@ -341,6 +348,8 @@ extension Memory {
         if case .start(.standby) = job { role == .demoted && crashedAt == nil && unfinishedCopy == nil } else { false }
     }
 
+    /// Takes in what a new agent finds: the leader key, or a lease, from the agent before it.
+    package mutating func formerAgentHasLed() { mayInheritPromotion = mayInheritPromotion ?? true }
     /// Takes in an announcement.
     package mutating func announced(_ role: MemberRole) { self.role = role }
     /// The bootstrap is over, successful or not.

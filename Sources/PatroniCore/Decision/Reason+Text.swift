@@ -164,6 +164,8 @@ extension Reason {
         case .stoppedStartTimeout: "stopped PostgreSQL because of startup timeout"
         case .promotionStandsStill:
             "ending the promotion: PostgreSQL has replayed nothing for \(JobInProgress.replayPatience.wholeSeconds) s, and another member can take over"
+        case .inheritedPromotion:
+            "restarting PostgreSQL: the agent before this one held the leader key, and may have told it to promote"
         case .stoppedStartLostKey: "stopped PostgreSQL while starting up because leader key was lost"
         case .stillStarting(let left): "PostgreSQL is still starting up, \(left.wholeSeconds) seconds until timeout"
         case .startTimeoutNoFailover:

@@ -106,6 +106,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case stoppedToFailOver
     case stoppedStartTimeout
     case promotionStandsStill
+    case inheritedPromotion
     case stoppedStartLostKey
     case stillStarting(left: Duration)
     case startTimeoutNoFailover
@@ -183,7 +184,7 @@ extension Reason {
             .mostAdvancedSuccessor:
             true
         case .stoppedToFailOver, .stoppedStartTimeout, .promotionStandsStill, .stoppedStartLostKey,
-            .stoppedUnresponsive,
+            .stoppedUnresponsive, .inheritedPromotion,
             .serverDoesNotAnswer, .releasedAfterFailedStart:
             true
         case .directoryVanished, .directoryInaccessible, .directoryUnreadable, .releasedEmptyDirectory,

@@ -4,6 +4,7 @@
 /// all, then the state of PostgreSQL, then the leader.
 package enum Rules {
     package static let tables: [RuleTable] = [
+        InheritedPromotion.table,
         Failsafe.table,
         StoreSilent.table,
         KeepingTheLeaderKey.table,

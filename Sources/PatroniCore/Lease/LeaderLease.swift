@@ -32,6 +32,7 @@ package struct LeaderLease: Sendable, Hashable {
     /// A member that has always been alone can't be replaced. Other members may be away for long and come back at any moment, so
     /// the agent keeps this beside the data. Nil: not known yet.
     package private(set) var hasOthers: Bool?
+    private var hasSeenStore = false
     /// PostgreSQL accepts writes, or will as soon as the key has made a primary of it.
     private var mayWrite = true
     /// PostgreSQL runs as a standby, and no task is changing that.
@@ -201,6 +202,7 @@ package struct LeaderLease: Sendable, Hashable {
 
     /// Takes in a view of the store.
     package mutating func look(at cluster: Cluster, me: MemberName) {
+        hasSeenStore = true
         race?.look(at: cluster, me: me)
         let areThere =
             cluster.members.contains { $0.name != me }
@@ -260,7 +262,8 @@ package struct LeaderLease: Sendable, Hashable {
         if claim != .none { return follow() }
         switch server {
         case .stopped: leaveServerAlone()
-        case .running(let running) where !running.isPrimary: leaveServerAlone()
+        // An earlier agent may have told this standby to promote: its deadline stays until the store shows who leads.
+        case .running(let running) where !running.isPrimary && (hasSeenStore || deadline != nil): leaveServerAlone()
         case .running, .starting, .unresponsive: break
         }
     }

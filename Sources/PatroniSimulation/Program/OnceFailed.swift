@@ -132,8 +132,11 @@ enum OnceFailed {
         HistoryName(seed: 10_057_824, mode: .brief),
         // In maintenance mode a promotion with a long replay outlasted its lease, and ended beside the next leader.
         HistoryName(seed: 10_090_247, mode: .brief),
-        // A fault of the checks: the turn that a primary gets at the end of maintenance mode is no new lease.
-        HistoryName(seed: 10_101_989, mode: .brief),
+        // A new agent released the leader key of a standby that the agent before it had told to promote.
+        HistoryName(seed: 10_133_307, mode: .brief),
+        // Faults of the checks: the turn that a primary gets at the end of maintenance mode is no new lease; a manual failover
+        // counts before its timeline is recorded.
+        HistoryName(seed: 10_101_989, mode: .brief), HistoryName(seed: 10_130_938, mode: .brief),
     ]
 
     /// Known failures without a fix. Runs report them, but they don't fail unrelated changes.

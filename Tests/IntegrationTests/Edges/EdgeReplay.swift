@@ -59,11 +59,39 @@ extension IntegrationTests {
             }
         }
 
+        private static func waitForOrder(to member: TestMember) async throws {
+            try await eventually("PostgreSQL is told to promote") {
+                try await Shell.run("test -e \(member.dataDirectory)/promote").succeeded ? true : nil
+            }
+        }
+
+        @Test(arguments: [true, false])
+        func `a new agent leaves no order to promote with a standby`(_ isStoreAway: Bool) async throws {
+            try await Self.whilePromoting { cluster, next in
+                try await Self.waitForOrder(to: next)
+                let told = await next.postmasterPID()
+                try await next.killAgent()
+                if isStoreAway { cluster.etcd?.daemon.send(SIGSTOP) }
+                try next.start()
+                try await eventually("another postmaster serves readers", within: .seconds(60)) { () -> Bool? in
+                    guard let pid = await next.postmasterPID(), pid != told else { return nil }
+                    return try await next.sql("SELECT pg_is_in_recovery()") == "t" ? true : nil
+                }
+                if isStoreAway {
+                    #expect(try await !Shell.run("test -e \(next.dataDirectory)/promote").succeeded)
+                    cluster.etcd?.daemon.send(SIGCONT)
+                }
+                try await eventually("it is promoted after all", within: .seconds(300)) {
+                    await next.isWritable ? true : nil
+                }
+                #expect(try await next.sql("SELECT count(*) FROM pg_class WHERE relname = 'last'") == "1")
+                try await cluster.becomeHealthy()
+            }
+        }
+
         @Test func `in maintenance mode a promotion that outlasts its lease makes no primary`() async throws {
             try await Self.whilePromoting { cluster, next in
-                try await eventually("PostgreSQL is told to promote") {
-                    try await Shell.run("test -e \(next.dataDirectory)/promote").succeeded ? true : nil
-                }
+                try await Self.waitForOrder(to: next)
                 #expect(try await next.rest("PATCH", "/config", #"{"pause": true}"#).status == 200)
                 try await eventually("the agent is in maintenance mode") {
                     try await next.rest("GET", "/patroni").json["pause"]?.bool == true ? true : nil

@@ -1,0 +1,51 @@
+// An agent begins beside a standby whose former agent held the leader key.
+
+import Testing
+
+@testable import PatroniCore
+
+@Suite("An inherited promotion") struct InheritedPromotionTests {
+    static let found = Observation.primary.server(.standby())
+
+    static let rows: [Row] = [
+        Row(
+            "the standby is stopped before anything else", found, memory: { $0.formerAgentHasLed() },
+            fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
+        Row(
+            "also while the store is away", found.storeSilent.noLease, memory: { $0.formerAgentHasLed() },
+            fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
+        Row(
+            "also when it answers only later", found,
+            memory: {
+                $0.formerAgentHasLed()
+                $0.look(at: found.server(.unresponsive("timeout")))
+            }, fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
+        Row(
+            "a server that has been stopped since is promoted", found,
+            memory: {
+                $0.formerAgentHasLed()
+                $0.look(at: found.server(.stopped))
+            }, fires: "holding-the-lock/promote", then: .begins(.promote)),
+        Row(
+            "so is one that this agent has started before the store came back", found,
+            memory: {
+                $0.look(at: found.storeSilent.server(.stopped))
+                $0.formerAgentHasLed()
+            }, fires: "holding-the-lock/promote", then: .begins(.promote)),
+        Row(
+            "a primary goes on", .primary, memory: { $0.formerAgentHasLed() }, fires: "holding-the-lock/no-action",
+            then: .settles(.leading)),
+        Row(
+            "in maintenance mode the operator's failover goes on", found.paused.asked(.failover(to: "alpha")),
+            memory: { $0.formerAgentHasLed() }, fires: "holding-the-lock/promote", then: .begins(.promote)),
+    ]
+
+    @Test(arguments: rows) func decides(_ row: Row) { row.check() }
+
+    @Test func `the leader of a standby cluster is a standby by design`() {
+        var memory = Memory()
+        memory.formerAgentHasLed()
+        memory.look(at: Self.found.ofStandbyCluster)
+        #expect(memory.mayInheritPromotion == false)
+    }
+}
