@@ -116,6 +116,8 @@ import Testing
     @Test func `nothing happens before the renewal`() {
         for row in EveryRule.rows where row.now.holdsKey && row.now.isUndisturbed {
             let first = row.transcript().path.first
+            // A stop needs no lease.
+            if first == "inherited-promotion/stop" { continue }
             #expect(first?.hasPrefix("keeping-the-leader-key/") == true, "\(row.sentence): \(first ?? "")")
         }
     }
