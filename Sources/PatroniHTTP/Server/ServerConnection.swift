@@ -204,7 +204,7 @@ final class ServerConnection: ChannelDuplexHandler {
             """)
     }
 
-    /// The end of the answer and the end of the connection leave in one packet, which saves a health check a fifth of its cost.
+    /// The end of the answer and the end of the connection leave in one packet, as each packet costs processor time.
     /// Not with TLS: its closing waits for the client, which would wait for the answer.
     private func holdUntilClosed(_ context: ChannelHandlerContext) {
         try? context.channel.syncOptions?.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_CORK)), value: 1)
