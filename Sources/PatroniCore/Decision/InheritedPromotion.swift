@@ -1,7 +1,8 @@
 // The agent before this one has died with the leader key, and its PostgreSQL is a standby.
 
-/// PostgreSQL doesn't show that it has been told to promote, and can't be told otherwise. Left running, it could open as a primary
-/// after this agent has lost or released the key. After a restart it is certain to be a standby, and is promoted in the usual way.
+/// PostgreSQL removes the `promote` file before it opens as a primary, and from then on the order can be neither seen nor taken
+/// back. Left running, the standby could open after this agent has lost or released the key. After a restart it is certain to
+/// have no order, and is promoted in the usual way.
 enum InheritedPromotion {
     static let table = RuleTable(
         "inherited-promotion", "This agent has just begun, and the one before it held the leader key.",

@@ -32,6 +32,7 @@ package struct LeaderLease: Sendable, Hashable {
     /// A member that has always been alone can't be replaced. Other members may be away for long and come back at any moment, so
     /// the agent keeps this beside the data. Nil: not known yet.
     package private(set) var hasOthers: Bool?
+    /// Until the store has answered, a running standby may be an earlier agent's unfinished promotion.
     private var hasSeenStore = false
     /// PostgreSQL accepts writes, or will as soon as the key has made a primary of it.
     private var mayWrite = true
