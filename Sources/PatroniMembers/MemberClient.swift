@@ -12,6 +12,7 @@ import Synchronization
 package final class MemberClient: Peers {
     private let credentials: Mutex<Credentials?>
     private let transport: HTTPTransport
+    private let logger: Logger?
     let time: any TimeSource
 
     /// Throws when a certificate can't be used. Requests between members are always `insecure` (API-205).
@@ -19,7 +20,10 @@ package final class MemberClient: Peers {
         _ control: ControlSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil
     ) throws(HTTPFailure) {
         credentials = Mutex(control.credentials)
-        transport = try HTTPTransport(tls: control.transportSecurity, time: time, logger: logger)
+        // A firewall can drop an idle connection without a reset. Only busy connections (heartbeats) are worth that risk.
+        transport = try HTTPTransport(
+            tls: control.transportSecurity, time: time, logger: logger, idleLimit: .seconds(2))
+        self.logger = logger
         self.time = time
     }
 
@@ -45,12 +49,21 @@ package final class MemberClient: Peers {
 
     private func answer(of member: Member, by deadline: Moment) async -> PeerAnswer? {
         guard let url = member.apiURL,
-            let answer = try? await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20),
+            let answer = await statusResponse(of: member.name, at: url, by: deadline),
             let page = answer.json,
             // A member that reports no WAL positions can't be judged, so it counts as silent, as for Patroni.
             page["xlog"]?.object != nil || page["wal"]?.object != nil
         else { return nil }
         return PeerAnswer(statusPage: page)
+    }
+
+    private func statusResponse(of name: MemberName, at url: String, by deadline: Moment) async -> HTTPAnswer? {
+        do throws(HTTPFailure) {
+            return try await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20)
+        } catch {
+            if !Task.isCancelled { logger?.warning("could not get the status of member \"\(name)\": \(error)") }
+            return nil
+        }
     }
 
     /// One request to a member: `endpoint` without a slash in front, such as `restart`.
@@ -62,6 +75,7 @@ package final class MemberClient: Peers {
             throw .cannotConnect("member \(member.name) has published no REST API address")
         }
         var request = request(method, url.url(path: endpoint))
+        if endpoint == "heartbeat" || endpoint == "failsafe" { request.isIdempotent = true }
         request.body = body.map { Array($0.text(.spaced).utf8) }
         if body != nil { request.headers.append(("Content-Type", "application/json")) }
         return try await transport.send(request, by: deadline)
@@ -87,6 +101,8 @@ package final class MemberClient: Peers {
 
     private func request(_ method: HTTPRequest.Method, _ url: String) -> HTTPRequest {
         var request = HTTPRequest(method, url)
+        // Covers one lost DNS packet, which costs the resolver 5 s. Heartbeats and failsafe requests keep their deadlines.
+        if method == .get { request.lookupAllowance = .seconds(6) }
         // This user agent asks a member for a fresh status, not a cached one: WAL positions are compared before a promotion.
         request.headers.append(("User-Agent", "Patroni/\(PatroniVersion.text)"))
         if let credentials = credentials.withLock({ $0 }) {

@@ -19,9 +19,8 @@ final class ClientConnections: Sendable {
         var isClosed = false
     }
 
-    /// Servers close idle connections after a minute or more; a request on one that is just being closed would fail.
-    private static let idleLimit: TimeAmount = .seconds(60)
-
+    /// A connection that has been idle for longer is not reused. Servers close theirs after a minute or more.
+    let idleLimit: Duration
     let tls: ClientTLSSettings
     /// The files' state when they were read.
     let stamps: [FileStamp?]
@@ -32,7 +31,8 @@ final class ClientConnections: Sendable {
     private let state = Mutex(State())
 
     /// Reads the certificates. Blocking.
-    init(_ tls: ClientTLSSettings, addresses: [String: String]) throws(HTTPFailure) {
+    init(_ tls: ClientTLSSettings, addresses: [String: String], idleLimit: Duration) throws(HTTPFailure) {
+        self.idleLimit = idleLimit
         self.tls = tls
         self.addresses = addresses
         // Taken before the files are read, so that a write in between is noticed at the next check.
@@ -160,7 +160,7 @@ final class ClientConnections: Sendable {
     }
 
     private func takeIdle(_ origin: Origin) -> (any Channel)? {
-        let oldest: NIODeadline = .now() - Self.idleLimit
+        let oldest: NIODeadline = .now() - TimeAmount.nanoseconds(idleLimit.inNanoseconds)
         let (found, stale) = state.withLock { state in
             var waiting = state.idle[origin] ?? []
             let stale = waiting.filter { $0.since < oldest }.map(\.channel)

@@ -19,11 +19,17 @@ package struct HTTPRequest: Sendable {
     package var url: String
     package var headers: [(name: String, value: String)]
     package var body: [UInt8]?
+    /// Whether the request is sent again on a new connection if a reused connection breaks (RFC 9112, 9.3.1). PUT and
+    /// DELETE are not by default, because a DCS uses them for compare-and-swap.
+    package var isIdempotent: Bool
+    /// Time spent on resolving the host name extends the deadline by at most this much.
+    package var lookupAllowance = Duration.zero
 
     package init(
         _ method: Method = .get, _ url: String, headers: [(name: String, value: String)] = [], body: [UInt8]? = nil
     ) {
         self.method = method
+        isIdempotent = method == .get || method == .head || method == .options
         self.url = url
         self.headers = headers
         self.body = body

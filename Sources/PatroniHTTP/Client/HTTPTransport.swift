@@ -22,9 +22,10 @@ package final class HTTPTransport: Sendable {
     /// goes to the address given there, and the certificate must still be the name's.
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addresses: [String: String] = [:],
-        time: any TimeSource = SystemTime(), logger: Logger? = nil, lookingEvery pause: Duration = .seconds(10)
+        time: any TimeSource = SystemTime(), logger: Logger? = nil, lookingEvery pause: Duration = .seconds(10),
+        idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
-        choice = Mutex(ConnectionChoice(try ClientConnections(tls, addresses: addresses)))
+        choice = Mutex(ConnectionChoice(try ClientConnections(tls, addresses: addresses, idleLimit: idleLimit)))
         self.addresses = addresses
         self.time = time
         self.logger = logger
@@ -48,7 +49,7 @@ package final class HTTPTransport: Sendable {
     ) async throws(HTTPFailure) -> ClientConnections? {
         try await offPool { [addresses] () throws(HTTPFailure) -> ClientConnections? in
             if tls == before.tls, FileStamp.all(tls.files) == before.stamps { return nil }
-            return try ClientConnections(tls, addresses: addresses)
+            return try ClientConnections(tls, addresses: addresses, idleLimit: before.idleLimit)
         }
     }
 
