@@ -184,6 +184,7 @@ extension APIHandler {
             .text(200, "Heard", headers: [(HeartbeatAnswer.promiseHeader, String(span.inNanoseconds / 1_000_000))])
         case .sealed: .text(409, HeartbeatAnswer.sealedText)
         case .refused: .text(409, "Another leader is known")
+        case .failed(let reason): .text(503, reason)
         }
     }
 

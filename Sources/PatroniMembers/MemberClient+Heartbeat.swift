@@ -13,10 +13,10 @@ extension MemberClient {
         body["sync_version"] = version.map { .string($0.text) }
         guard let answer = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else { return nil }
         if answer.status == 409 { return answer.text == HeartbeatAnswer.sealedText ? .sealed : .refused }
-        guard answer.status == 200, let text = answer.header(HeartbeatAnswer.promiseHeader), let promise = Int64(text)
-        else {
-            return nil
+        guard answer.status == 200 else {
+            return .failed("HTTP \(answer.status) \(answer.text.prefix(80).prefix { !$0.isNewline })")
         }
+        guard let text = answer.header(HeartbeatAnswer.promiseHeader), let promise = Int64(text) else { return nil }
         return .promised(.milliseconds(promise))
     }
 

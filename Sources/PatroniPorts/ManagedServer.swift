@@ -66,6 +66,8 @@ package protocol ManagedServer: Sendable {
     /// Resumes PostgreSQL, unless `end` has passed right before: a member that woke up late may not lead any more. Returns
     /// whether PostgreSQL runs again.
     func goOn(before end: Moment?) async -> Bool
+    /// Whether a process of the suspended server is running, because another program has sent it SIGCONT.
+    func hasRunningProcesses() async -> Bool
     /// Ends the WAL receiver. When this returns, no WAL is received or confirmed until the next order.
     func endReceiver(by deadline: Moment) async throws(JobFailure)
     /// Does this member's PostgreSQL show any sign of life, even by an error?
@@ -127,6 +129,7 @@ extension ManagedServer {
     package func losses(by deadline: Moment) async -> [LostTail] { [] }
     package func lostChanges(by deadline: Moment) async -> [LostChanges] { [] }
     package func hold() async {}
+    package func hasRunningProcesses() async -> Bool { false }
     package func goOn(before end: Moment?) async -> Bool { true }
     package func endReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
     package func answers(_ member: Member, by deadline: Moment) async -> Bool { true }
@@ -183,6 +186,10 @@ package struct ServerLook: Sendable {
     package var connectAddress: Endpoint?
     /// An agent that was killed has left a new database, and whether it counts is for the store to say.
     package var convertedDatabase: SystemIdentifier?
+    /// The postmaster received a promotion request, possibly from an earlier agent, and has not been seen as a primary since.
+    package var hasPromotionRequest = false
+    /// This agent or an earlier one has suspended the postmaster.
+    package var isSuspended = false
 
     package init(
         directory: DataDirectory, status: ServerStatus, slots: [String: LSN] = [:],

@@ -125,7 +125,7 @@ enum Metrics {
     /// their gauge, so asynchronous ones have another.
     private static func addSealing(_ snapshot: StatusSnapshot, to page: inout Page) {
         guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways else { return }
-        let isPossible = snapshot.cluster.map { $0.sealingObstacle(snapshot.settings) == nil } ?? false
+        let isPossible = snapshot.cluster.map { $0.reportedSealingObstacle(snapshot.settings) == nil } ?? false
         if snapshot.settings.isSynchronous {
             page.gauge(
                 "patroni_sealed_failover_possible",

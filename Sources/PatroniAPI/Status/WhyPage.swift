@@ -56,7 +56,7 @@ struct WhyPage: Sendable {
         guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways, let cluster = snapshot.cluster else {
             return nil
         }
-        let obstacle = cluster.sealingObstacle(snapshot.settings)
+        let obstacle = cluster.reportedSealingObstacle(snapshot.settings)
         return ["possible": .bool(obstacle == nil), "obstacle": obstacle.map { .string("\($0)") } ?? .null]
     }
 

@@ -32,6 +32,10 @@ package struct Observation: Sendable, Hashable, Codable {
     package var isShuttingDown: Bool
     package var failsafe: FailsafeView
     package var sealing = SealingView()
+    /// True if the running postmaster received a promotion request and has not been seen as a primary since.
+    package var hasPromotionRequest: Bool?
+    /// Since when the agent has kept PostgreSQL suspended.
+    package var suspendedSince: Moment?
 
     package init(
         now: Moment, wallTime: WallTime, me: MemberName, tags: Tags = Tags(),

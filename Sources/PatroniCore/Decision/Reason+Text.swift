@@ -166,6 +166,8 @@ extension Reason {
             "ending the promotion: PostgreSQL has replayed nothing for \(JobInProgress.replayPatience.wholeSeconds) s, and another member can take over"
         case .inheritedPromotion:
             "restarting PostgreSQL: the agent before this one held the leader key, and may have told it to promote"
+        case .suspendedTooLong:
+            "restarting PostgreSQL as a replica: it has been suspended for longer than ttl, and a takeover by another member cannot be ruled out"
         case .stoppedStartLostKey: "stopped PostgreSQL while starting up because leader key was lost"
         case .stillStarting(let left): "PostgreSQL is still starting up, \(left.wholeSeconds) seconds until timeout"
         case .startTimeoutNoFailover:

@@ -107,6 +107,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case stoppedStartTimeout
     case promotionStandsStill
     case inheritedPromotion
+    case suspendedTooLong
     case stoppedStartLostKey
     case stillStarting(left: Duration)
     case startTimeoutNoFailover
@@ -184,7 +185,7 @@ extension Reason {
             .mostAdvancedSuccessor:
             true
         case .stoppedToFailOver, .stoppedStartTimeout, .promotionStandsStill, .stoppedStartLostKey,
-            .stoppedUnresponsive, .inheritedPromotion,
+            .stoppedUnresponsive, .inheritedPromotion, .suspendedTooLong,
             .serverDoesNotAnswer, .releasedAfterFailedStart:
             true
         case .directoryVanished, .directoryInaccessible, .directoryUnreadable, .releasedEmptyDirectory,

@@ -5,6 +5,7 @@
 package enum Rules {
     package static let tables: [RuleTable] = [
         InheritedPromotion.table,
+        Suspension.table,
         Failsafe.table,
         StoreSilent.table,
         KeepingTheLeaderKey.table,

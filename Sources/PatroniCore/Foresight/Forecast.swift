@@ -132,7 +132,7 @@ extension LiveCluster {
         if settings.isPaused { return ["maintenance mode is on: nobody is promoted until patronictl resume"] }
         if winners.isEmpty { return [] }
         if settings.isStandbyCluster { return ["in a standby cluster nothing is written: replication pauses instead"] }
-        guard let obstacle = cluster.sealingObstacle(settings) else {
+        guard let obstacle = cluster.reportedSealingObstacle(settings) else {
             return ["sealed failover: nobody waits for the lease"]
         }
         return [

@@ -131,7 +131,7 @@ package struct Readiness: Sendable, Hashable {
         guard forecast.leaders != [forecast.formerLeader] else {
             return "lower ttl: commits wait for a silent standby for half of it; or use synchronous_mode: quorum"
         }
-        switch live.cluster.sealingObstacle(live.settings) {
+        switch live.cluster.reportedSealingObstacle(live.settings) {
         case nil where live.settings.takeoverSilence > Heartbeat.promise: return "lower sealed_failover_silence"
         case nil: return "that is as quick as it gets"
         case .asynchronous?:

@@ -83,12 +83,13 @@ struct Rehearsal {
     private mutating func settle(_ live: LiveCluster) {
         let left = pace == .quick ? max(live.shortestLease - settings.loopWait, .seconds(1)) : settings.ttl
         keyEnds = now + left + pace.delay
-        let isSealing = store.sealingObstacle(settings) == nil
+        let isSealing = live.cluster.reportedSealingObstacle(settings) == nil
+        let unanswered = live.cluster.leaderMember?.sealing?.unanswered ?? []
         for index in players.indices {
             players[index].nextTurn = now + settings.loopWait
             if players[index].name == live.leader {
                 players[index].lease = .held(until: now + left)
-            } else if isSealing, let leader = live.leader {
+            } else if isSealing, !unanswered.contains(players[index].name), let leader = live.leader {
                 players[index].silence.hear(
                     leader, on: list.stamp, at: pace == .quick ? now - Heartbeat.period : now, settings)
             }

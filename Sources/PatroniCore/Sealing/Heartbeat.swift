@@ -20,6 +20,8 @@ package enum HeartbeatAnswer: Sendable, Hashable {
     case sealed
     /// The member knows of another leader.
     case refused
+    /// The request was not processed, for example because access was denied. This is no evidence of another leader.
+    case failed(String)
 }
 
 /// What a member's own key says about sealing. A member with such a notice takes part in sealed failover.
@@ -28,6 +30,8 @@ package struct SealingNotice: Sendable, Hashable, Codable {
     package var missed: MemberName?
     /// The stamp of the list on which this member has sealed. From then on its position doesn't change.
     package var sealed: KeyVersion?
+    /// Published by the leader: the members that do not accept its heartbeats.
+    package var unanswered: [MemberName]?
 
     package init(missed: MemberName? = nil, sealed: KeyVersion? = nil) {
         self.missed = missed
@@ -38,12 +42,14 @@ package struct SealingNotice: Sendable, Hashable, Codable {
         var out = JSONObject()
         out["misses"] = missed.map { .string($0.text) }
         out["sealed"] = sealed.map { .string($0.text) }
+        out["unanswered"] = unanswered.map { .array($0.map { .string($0.text) }) }
         return out
     }
 
     init(_ object: JSONObject) {
         missed = object["misses"]?.string.map { MemberName($0) }
         sealed = object["sealed"]?.string.map { KeyVersion($0) }
+        unanswered = object["unanswered"]?.array?.compactMap { $0.string.map { MemberName($0) } }
     }
 }
 

@@ -87,7 +87,7 @@ extension Agent {
             case .sealed:
                 proveToStore()
                 keepSuccessors(anew: true)
-            case .refused, nil: return
+            case .refused, .failed, nil: return
             }
             if contact.hold.since != nil { await holdIfNeeded() }
         }
@@ -159,10 +159,10 @@ extension Agent {
         guard jobs.begin(.orderToServer) else { return }
         while let isToStand = contact.hold.nextOrder {
             if isToStand {
-                contact.hold.told(toStand: true)
+                contact.hold.markSuspended()
                 await parts.server.hold()
             } else if await parts.server.goOn(before: lease.limitForTasks.end) {
-                contact.hold.told(toStand: false)
+                contact.hold.markResumed(at: now)
             } else {
                 // The lease is over. Another member may lead, and then this server is ended without going on.
                 break

@@ -12,6 +12,8 @@ struct LeaderContact: Sendable {
     var citus = CitusContact()
     /// Whether PostgreSQL is to stand still.
     var hold = WriteHold()
+    /// As the leader: the members that do not accept its heartbeats.
+    var heartbeatFailures = HeartbeatFailures()
     /// The seal that this member has promised to keep.
     private(set) var seal: Seal?
     /// Since when the seal counts: it is on the disk, and the WAL receiver has ended.
@@ -35,6 +37,7 @@ struct LeaderContact: Sendable {
 
     mutating func ended() {
         allowance.rest()
+        heartbeatFailures = HeartbeatFailures()
         // A leader that has stopped its heartbeats on purpose must not count as silent when it sends them again.
         silence = LeaderSilence()
         task = nil
@@ -64,26 +67,4 @@ struct LeaderContact: Sendable {
 
     mutating func countTakeover() { counts.takeovers += 1 }
     mutating func countHold() { counts.holds += 1 }
-}
-
-/// The order to PostgreSQL to stand still while another member may lead.
-struct WriteHold: Sendable {
-    /// Since when PostgreSQL is to stand still.
-    private(set) var since: Moment?
-    /// The last order to the running postmaster; nil: none by this agent. The agent before it may have left PostgreSQL standing.
-    private var toldToStand: Bool?
-
-    var standsStill: Bool { since != nil || toldToStand == true }
-    /// The order to stand still has gone out, and still holds.
-    var isOrdered: Bool { since != nil && toldToStand == true }
-    /// The order that the running postmaster has yet to receive: true to stand still, false to go on.
-    var nextOrder: Bool? { toldToStand == (since != nil) ? nil : since != nil }
-
-    mutating func begin(at now: Moment) { since = now }
-    mutating func end() -> Moment? { since.take() }
-    mutating func told(toStand: Bool) { toldToStand = toStand }
-    /// The order may have come before there was a postmaster to take it.
-    mutating func repeatOrder() { toldToStand = nil }
-    /// A new postmaster has not received the order to stand still.
-    mutating func serverEnded() { (since, toldToStand) = (nil, nil) }
 }

@@ -14,6 +14,7 @@ extension Agent {
             observation(of: cluster, job: job), purpose: purpose)
         renewing.cancel()
         if let text = ending.text { log.info("\(text)") }
+        if purpose != .neverJoined { await stopIfSuspended() }
         // A server that is stopped, or left running on purpose, needs no fencing.
         if case .stopFailed = ending {} else { lease.leaveServerAlone() }
         if case .stopped = ending { await parts.callbacks.stopped(as: memory.role) }

@@ -91,6 +91,7 @@ extension Agent {
         member.isPaused = settings.isPaused
         member.guards = parts.leaseGuard.summary
         member.sealing = sealingNotice
+        if lease.isValid(at: now) { member.sealing?.unanswered = contact.heartbeatFailures.names }
         member.pendingRestart = !look.pendingRestart.isEmpty
         member.pendingRestartReason = look.pendingRestart.isEmpty ? nil : look.pendingRestart
         member.scheduledRestart = requests.scheduledRestart?.publishedJSON

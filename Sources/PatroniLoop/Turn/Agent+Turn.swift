@@ -24,6 +24,8 @@ extension Agent {
             return .halt(.nameIsTaken, look.mayBeWritable ? .handingOver : .neverJoined)
         }
         if await settleUpgrade() { return .settled(again: .zero) }
+        // A server that this agent has suspended is not hung.
+        if contact.hold.wasActive(since: serverSight.lookedAt) { memory.unresponsiveSince = nil }
         var turn = Turn(observation, memory)
         var notes = TurnRecord(observation: observation, memory: memory, steps: [])
         while true {
@@ -111,6 +113,7 @@ extension Agent {
         serverSight.begin(looking)
         guard let found = await looking.value(by: deadline + Self.lookGrace, time: parts.time) else { return silence }
         serverSight.lookHasCome()
+        if found.isSuspended { contact.hold.inherit(at: now) }
         tellLease(found.status)
         return found
     }
@@ -133,6 +136,8 @@ extension Agent {
         observation.streamObstacle = serverSight.receiver.obstacle
         observation.watchdogProblem = parts.leaseGuard.defect
         observation.sealing = sealingView
+        observation.hasPromotionRequest = look.hasPromotionRequest ? true : nil
+        observation.suspendedSince = contact.hold.since
         return observation
     }
 

@@ -24,8 +24,8 @@ package actor LocalDatabase: ManagedServer {
     let inspection: Inspection
     /// A connection for the REST API alone.
     let reading: Inspection
-    /// Ends the server when this agent can't; nil: fencer.mode is off.
-    private let fencer: FencerGuard?
+    /// Kills the server if this agent cannot stop it in time.
+    let fencer: FencerGuard?
     var postmaster: Postmaster? { didSet { if let postmaster { fencer?.guards(postmaster.process) } } }
     /// Why it is not known whether there is a postmaster; nil: it is known.
     var mystery: String? { didSet { if mystery != oldValue { fencer?.doubts(mystery) } } }
@@ -85,6 +85,8 @@ package actor LocalDatabase: ManagedServer {
     private var knownBeginning: (timeline: Timeline, start: WallTime?, row: TimelineHistory.Row)?
     /// PostgreSQL ended during its last promotion.
     var hasEndedInPromotion = false
+    /// Whether the ``PromotionMarker`` exists; nil until the data directory has been checked.
+    var hasPromotionMarker: Bool?
     /// When a postmaster was last seen to end.
     var endedAt: Moment?
     var histories = HistoryTask()
@@ -161,10 +163,13 @@ package actor LocalDatabase: ManagedServer {
             await adoptFoundServer(by: deadline)
         }
         archiveHistories(of: status.running)
-        return ServerLook(
+        var look = ServerLook(
             directory: directory, status: status, slots: slotPositions, missingSlots: missingSlots,
             pendingRestart: pendingRestart.json ?? [:], beginning: await beginning(of: status.running, by: deadline),
             connectAddress: place?.connectAddress, convertedDatabase: convertedDatabase)
+        look.hasPromotionRequest = await trackPromotionRequest(status, by: deadline)
+        look.isSuspended = postmaster?.isSuspended == true
+        return look
     }
 
     /// The beginning of a running server's timeline doesn't change: the history file is read once.

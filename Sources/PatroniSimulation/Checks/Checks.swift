@@ -86,7 +86,7 @@ struct Checks {
             } ?? false
         guard !isAgentThere, world.fleet.commitsWait(on: ServerID(member.index)) else { return false }
         // Without a fencer nothing ends it after the lease either.
-        return member.safeUntil.map { world.now < $0 } ?? !world.plan.hasFencer
+        return !world.plan.hasFencer || member.safeUntil.map { world.now < $0 } ?? false
     }
 
     /// Members learn of the end of maintenance mode one after another.
@@ -263,6 +263,9 @@ struct Checks {
             switch job {
             case .promote: request?.candidate == turn.observation.me
             case .demote(.graceful): true
+            // Neither a promotion without the leader lock nor a suspended server is a primary that serves clients.
+            case .demote(.offline): turn.observation.hasPromotionRequest == true && !turn.observation.server.isPrimary
+            case .demote(.immediate), .demote(.immediateWithoutKey): turn.observation.suspendedSince != nil
             // These belong to an order: a switchover ends with the old primary as a standby, rewound if need be (HA-032), a
             // reinit with a copy that runs, and demote-cluster with a standby leader.
             case .start(.standbyLeader): turn.memory.role == .demoted

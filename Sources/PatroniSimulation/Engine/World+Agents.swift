@@ -30,7 +30,7 @@ extension World {
             host: SimulatedHost(world: self, life: life.number))
         parts.witness = Witness(world: self, life: life.number)
         parts.rules = plan.rules
-        if plan.hasFencer { parts.leaseGuard = SimulatedGuard(world: self, life: life.number) }
+        parts.leaseGuard = SimulatedGuard(world: self, life: life.number)
         if let spoil = plan.spoil {
             parts.store = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)
             parts.server = SpoiledServer(inner: server, spoil: spoil)

@@ -25,7 +25,7 @@ struct SimulatedGuard: LeaseGuard {
         world.members[own.member].heldFrom = moment.map { world.members[own.member].clock.global($0) }
     }
 
-    var hasFencer: Bool { true }
+    var hasFencer: Bool { world.plan.hasFencer }
     var obstacle: String? { nil }
     func newStrike() -> GuardStrike? { nil }
 }
@@ -64,6 +64,7 @@ extension World {
     }
 
     private func end(_ member: Int) {
+        guard plan.hasFencer else { return }
         fleet.advance(to: now)
         guard fleet.acceptsWrites(on: ServerID(member)) || fleet[ServerID(member)].phase.isOpening else { return }
         statistics.fencings += 1
