@@ -19,7 +19,7 @@ extension PostgresSettings {
         connection["dbname"] = database
         connection["application_name"] = purpose.rawValue
         connection["connect_timeout"] = "3"
-        var options = ["search_path=pg_catalog"]
+        var options = ["search_path=pg_catalog", "role=none"]
         // CHECKPOINT and moving a slot take as long as they take (HA-403).
         options.append(statementTimeout ? "statement_timeout=2000" : "statement_timeout=0")
         if purpose == .restAPI { options.append("pg_stat_statements.track=none") }
