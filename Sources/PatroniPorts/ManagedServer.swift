@@ -12,6 +12,8 @@ import PatroniCore
 package protocol ManagedServer: Sendable {
     /// The state of the data directory and the server. A standby on another timeline than `leaderTimeline` looks twice.
     func look(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook
+    /// The final check before an unresponsive primary is killed. Normally takes a fraction of the time until `deadline`.
+    func checkLiveness(by deadline: Moment) async -> Liveness
     /// How the server is, for the REST API: asked on a connection of its own, so that no other work delays it.
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading
     /// Does a new client's write get through? Nil: the server is no primary.
@@ -124,6 +126,7 @@ extension ManagedServer {
     package func examine(_ question: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
         UpgradeReport([UpgradeFinding(.obstacle, "this server can't be upgraded")])
     }
+    package func checkLiveness(by deadline: Moment) async -> Liveness { .noSign }
     package func resumeReplay(by deadline: Moment) async {}
     package func keepLoss(comparedWith leader: Upstream) async {}
     package func losses(by deadline: Moment) async -> [LostTail] { [] }
@@ -190,6 +193,7 @@ package struct ServerLook: Sendable {
     package var hasPromotionRequest = false
     /// This agent or an earlier one has suspended the postmaster.
     package var isSuspended = false
+    package var conditions = ServerConditions()
 
     package init(
         directory: DataDirectory, status: ServerStatus, slots: [String: LSN] = [:],

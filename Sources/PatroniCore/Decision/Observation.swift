@@ -107,6 +107,8 @@ package struct Facts: Sendable, Hashable, Codable {
     package var hearing: [MemberName]?
     /// Whether the running standby has the right upstream.
     package var upstream: UpstreamState?
+    /// The result of the final check of an unresponsive primary.
+    package var liveness: Liveness?
     package var renewal: LeaderKeyOutcome?
     package var acquisition: LeaderKeyOutcome?
     /// Whether the other members agree that this primary goes on without the store.

@@ -43,6 +43,7 @@ package enum Learned: Sendable, Hashable, Codable {
     /// The members that still hear the leader.
     case hearing([MemberName])
     case upstream(UpstreamState)
+    case liveness(Liveness)
     /// The members' answers in failsafe mode, with the lease that follows from them.
     case failsafe(FailsafeAnswers, Lease)
     /// Outcome of renewing or acquiring the leader key, with the lease that follows from it.
@@ -92,6 +93,7 @@ package struct Turn: Sendable, Hashable, Codable {
         case .peers(let peers): facts.peers = peers
         case .hearing(let names): facts.hearing = names
         case .upstream(let state): facts.upstream = state
+        case .liveness(let liveness): facts.liveness = liveness
         case .failsafe(let answers, let lease):
             facts.failsafe = answers
             observation.lease = lease

@@ -61,6 +61,8 @@ extension TurnRecord {
             names.isEmpty
                 ? "asked who still hears the leader: no member"
                 : "asked who still hears the leader: \(names.map(\.text).joined(separator: ", "))"
+        case .liveness(.noSign): "checked PostgreSQL again: no sign of life"
+        case .liveness(.seen(let sign, _)): "checked PostgreSQL again, last sign of life: \(sign.text)"
         case .upstream(.asWanted): nil
         case .upstream: "the recovery settings have to change"
         case .leaderKey(.acquireLeaderKey, let outcome, _): "the leader key: \(outcome.words)"

@@ -30,6 +30,7 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var systemIdentifier: SystemIdentifier?
     package var pendingRestartReason: JSONObject?
     package var scheduledRestart: ScheduledRestart?
+    package var conditions = ServerConditions()
 
     // MARK: the cluster
 

@@ -1,0 +1,16 @@
+// Local conditions that explain a member's state. They are reported by `GET /why`, and no rule depends on them.
+
+package struct ServerConditions: Sendable, Hashable {
+    /// The data or WAL directory, if its volume is full.
+    package var fullVolume: String?
+    /// `recovery_min_apply_delay` of a delayed replica, with its unit.
+    package var applyDelay: String?
+    /// Why the last attempt to run pg_rewind was postponed.
+    package var rewindObstacle: String?
+
+    package init(fullVolume: String? = nil, applyDelay: String? = nil, rewindObstacle: String? = nil) {
+        self.fullVolume = fullVolume
+        self.applyDelay = applyDelay
+        self.rewindObstacle = rewindObstacle
+    }
+}
