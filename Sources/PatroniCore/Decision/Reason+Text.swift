@@ -45,7 +45,8 @@ extension Reason {
         case .reinitializingDiverged: "reinitializing due to diverged timelines"
         case .reinitializingWithoutLog(let why): "reinitializing because the WAL that is needed next is gone: \(why)"
         default:
-            raceText(me) ?? sealingText() ?? demotionText(me) ?? startText(me) ?? bootstrapText(me) ?? requestText(me)
+            raceText(me) ?? sealingText() ?? demotionText(me) ?? startText(me) ?? bootstrapText(me) ?? identityText(me)
+                ?? requestText(me)
         }
     }
 
@@ -226,6 +227,23 @@ extension Reason {
         case .writingInitialize: "writing the initialize key with the own system identifier"
         case .restoringConfiguration: "writing the dynamic configuration, the store has none"
         case .recordingHistory: "recording the timeline history"
+        default: nil
+        }
+    }
+
+    private func identityText(_ me: MemberName) -> String? {
+        switch self {
+        case .lockHeldByOtherAgent:
+            "the leader lock of \"\(me)\" was acquired on another host or before a reboot; waiting for it to expire"
+        case .releasedUnverifiedLock(let obstacle):
+            "releasing a leader lock that this agent has not won: \(me) \(obstacle)"
+        case .reclaimingLock: "the DCS has lost recent changes; reclaiming the leader lock"
+        case .repairingRestoredKeys: "the DCS has lost recent changes; rewriting the keys of the leader"
+        case .releasedRestoredLock: "the DCS has lost recent changes; releasing the leader lock to start an election"
+        case .waitingAfterRestore(let leader, let left):
+            "the DCS has lost recent changes, and \"\(leader)\" might still be the primary; waiting \(left.wholeSeconds) s for its lease to expire"
+        case .unconfirmedAfterRestore(let names):
+            "the DCS has lost recent changes, and this member might lack acknowledged commits; waiting for \(names.map(\.text).listed("or")), or for a manual failover"
         default: nil
         }
     }

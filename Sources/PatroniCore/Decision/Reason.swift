@@ -155,6 +155,19 @@ package enum Reason: Sendable, Hashable, Codable {
     case restoringConfiguration
     case recordingHistory
 
+    // Duplicate members and a restored DCS
+    /// The leader lock has this member's name, but another agent acquired it.
+    case lockHeldByOtherAgent
+    /// This agent has not won the lock that has its name, and the member is not eligible.
+    case releasedUnverifiedLock(Obstacle)
+    case reclaimingLock
+    case repairingRestoredKeys
+    case releasedRestoredLock
+    /// The leader from before the restore can have a valid lease for this long.
+    case waitingAfterRestore(MemberName, left: Duration)
+    /// Too few of these members have confirmed that this one has all acknowledged commits.
+    case unconfirmedAfterRestore([MemberName])
+
     // Switchover and failover
     case awaitingSchedule(ScheduledTime)
     case demotingOnRequest(FailoverRequest)
@@ -179,6 +192,9 @@ extension Reason {
         case .demotedWithoutKey, .demotedByLosingRace, .demotedByFailedUpdate, .demotedNotHealthiest,
             .demotedNotAllowed, .demotedStoreGone, .demotedWithoutWatchdog, .withoutWatchdog,
             .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .promotionLost, .jobLost:
+            true
+        case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLock, .repairingRestoredKeys,
+            .releasedRestoredLock, .waitingAfterRestore, .unconfirmedAfterRestore:
             true
         case .storeSilent, .storeSilentLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
         case .leaderMissed, .leaderHeard, .sealed, .tooFewSeals, .enoughSeals, .leavesTakeover, .unheard, .replaced,
