@@ -10,7 +10,8 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// Answers each request with the bytes that it has read, and with the number of its connection.
+/// Answers each request with the bytes that it has read, and with the number of its connection. The first
+/// connection is closed without a response if the path is `/drop`.
 private final class EchoServer: Sendable {
     let channel: any Channel
     var url: String { "http://127.0.0.1:\(channel.localAddress?.port ?? 0)" }
@@ -42,6 +43,7 @@ private final class EchoServer: Sendable {
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             let request = String(buffer: Self.unwrapInboundIn(data))
+            if number == 1, request.contains(" /drop ") { return context.close(promise: nil) }
             let head =
                 "HTTP/1.1 200 OK\r\nConnection-Number: \(number)\r\n\(header)Content-Length: \(request.utf8.count)"
             context.writeAndFlush(NIOAny(ByteBuffer(string: "\(head)\r\n\r\n\(request)")), promise: nil)
@@ -82,6 +84,31 @@ private final class EchoServer: Sendable {
         let server = try await EchoServer(header: "Connection: close\r\n")
         let http = try HTTPTransport()
         #expect(try await connection(http, server) == "1")
+        #expect(try await connection(http, server) == "2")
+        await server.stop()
+    }
+
+    @Test(
+        arguments: [(HTTPRequest.Method.get, false, "2"), (.post, true, "2"), (.post, false, nil), (.put, false, nil)]
+            as [(HTTPRequest.Method, Bool, String?)])
+    func `only an idempotent request is repeated when a reused connection breaks`(
+        method: HTTPRequest.Method, isMarked: Bool, answeredOn: String?
+    ) async throws {
+        let server = try await EchoServer()
+        let http = try HTTPTransport()
+        #expect(try await connection(http, server) == "1")
+        var request = HTTPRequest(method, server.url + "/drop")
+        if isMarked { request.isIdempotent = true }
+        let answer = try? await http.send(request, by: deadline)
+        #expect(answer?.header("Connection-Number") == answeredOn)
+        await server.stop()
+    }
+
+    @Test func `a connection is not reused after the idle limit`() async throws {
+        let server = try await EchoServer()
+        let http = try HTTPTransport(idleLimit: .milliseconds(1))
+        #expect(try await connection(http, server) == "1")
+        await pause(.milliseconds(20))
         #expect(try await connection(http, server) == "2")
         await server.stop()
     }

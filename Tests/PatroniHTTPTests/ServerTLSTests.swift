@@ -32,10 +32,14 @@ private final class Certificates {
     }
 
     /// A certificate of our authority; a serial of its own tells renewals apart.
-    func issue(_ name: String, serial: Int = 1, password: String? = nil, days: Int = 2) throws -> TLSIdentity {
+    func issue(
+        _ name: String, serial: Int = 1, password: String? = nil, days: Int = 2,
+        names: String? = "DNS:localhost,IP:127.0.0.1"
+    ) throws -> TLSIdentity {
+        let alternatives = names.map { "-addext 'subjectAltName=\($0)'" } ?? ""
         let secret = password.map { "-aes256 -passout pass:\($0)" } ?? "-nodes"
         try openssl(
-            "req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 \(password == nil ? secret : "-passout pass:\(password ?? "")") -subj /CN=localhost -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -keyout \(name).key -out \(name).csr"
+            "req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 \(password == nil ? secret : "-passout pass:\(password ?? "")") -subj /CN=localhost \(alternatives) -keyout \(name).key -out \(name).csr"
         )
         try openssl(
             "x509 -req -in \(name).csr -CA ca.crt -CAkey ca.key -set_serial \(serial) -days \(days) -copy_extensions copy -out \(name).crt"
@@ -73,6 +77,58 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
 }
 
 @Suite("HTTP server: TLS", .fewAtATime) struct ServerTLSTests {
+    /// The certificate's common name is always `localhost`, and every host is reached at 127.0.0.1.
+    @Test(
+        arguments: [
+            (
+                names: "DNS:another.test,IP:127.0.0.1", accepted: ["Another.test.", "127.0.0.1"],
+                refused: ["localhost", "10.96.0.1"]
+            ),
+            (
+                names: "DNS:api_1.test,IP:10.96.0.1", accepted: ["api_1.test", "10.96.0.1"],
+                refused: ["api_2.test", "127.0.0.1"]
+            ),
+            (
+                names: "DNS:*.db.test,DNS:a.*.test", accepted: ["pg_1.db.test"],
+                refused: ["db.test", "a.b.db.test", "a.b.test"]
+            ),
+            (names: nil, accepted: ["localhost"], refused: ["another.test", "127.0.0.1"]),
+        ] as [(names: String?, accepted: [String], refused: [String])])
+    func `a certificate is valid only for its own names`(names: String?, accepted: [String], refused: [String])
+        async throws
+    {
+        let files = try Certificates()
+        let identity = try files.issue("server", names: names)
+        var tls = ClientTLSSettings()
+        tls.authorities = files.path("ca.crt")
+        try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
+            for host in accepted + refused {
+                let client = try HTTPTransport(tls: tls, addresses: [host: "127.0.0.1"])
+                let request = HTTPRequest(.get, "https://\(host):\(rig.port)/at-once")
+                do throws(HTTPFailure) {
+                    _ = try await client.send(request, by: SystemTime().now + .seconds(60))
+                    #expect(accepted.contains(host))
+                } catch {
+                    #expect(refused.contains(host), "\(error)")
+                    #expect(error.wasNotSent && error.description.contains("not valid for \"\(host)\""), "\(error)")
+                }
+            }
+        }
+    }
+
+    @Test func `a certificate for the configured address is accepted on request`() async throws {
+        let files = try Certificates()
+        let identity = try files.issue("server")
+        var tls = ClientTLSSettings()
+        tls.authorities = files.path("ca.crt")
+        try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
+            let client = try HTTPTransport(
+                tls: tls, addresses: ["api.test": "127.0.0.1"], acceptsAddressCertificates: true)
+            let request = HTTPRequest(.get, "https://api.test:\(rig.port)/at-once")
+            #expect(try await client.send(request, by: SystemTime().now + .seconds(60)).status == 200)
+        }
+    }
+
     @Test func `a client that trusts our authority is served`() async throws {
         let files = try Certificates()
         let identity = try files.issue("server")

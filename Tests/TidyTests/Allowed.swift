@@ -10,6 +10,10 @@ enum Allowed {
             "Sources/PatroniControl/Querying/LoadedLibpq.swift":
                 "functions of libpq, typed as its header declares them",
         ],
+        "clock": [
+            "Sources/PatroniHTTP/Client/HostCache.swift": "NIO's timers take deadlines on NIO's clock",
+            "Sources/PatroniHTTP/Client/TCPConnector.swift": "NIO's timers take deadlines on NIO's clock",
+        ],
         "Any": [
             "Sources/PatroniHTTP/Client/Exchange.swift": "the signature of NIO's handler says so",
             "Sources/PatroniHTTP/Server/ServerConnection.swift": "the signature of NIO's handler says so",

@@ -2,12 +2,22 @@
 
 import NIOCore
 import NIOHTTP1
-import NIOPosix
 import NIOSSL
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
 import Synchronization
+
+/// Connection settings that do not change when certificates are renewed.
+struct ConnectionOptions: Sendable {
+    /// Host names that are not resolved, each with the address to connect to.
+    var addresses: [String: String]
+    /// A certificate for an address in `addresses` is accepted in addition to one for the host name.
+    var acceptsAddressCertificates: Bool
+    /// A connection that has been idle for longer is not reused. Servers close theirs after a minute or more.
+    var idleLimit: Duration
+    var hosts: HostCache
+}
 
 /// Kept connections that share their TLS settings. Each user holds a reference; releasing the last one closes them.
 final class ClientConnections: Sendable {
@@ -19,22 +29,19 @@ final class ClientConnections: Sendable {
         var isClosed = false
     }
 
-    /// A connection that has been idle for longer is not reused. Servers close theirs after a minute or more.
-    let idleLimit: Duration
+    let options: ConnectionOptions
     let tls: ClientTLSSettings
     /// The files' state when they were read.
     let stamps: [FileStamp?]
     private let settings: TLSConfiguration
     /// Made for the first request over TLS: it reads the system's authorities, which takes time and memory.
     private let context = Mutex<NIOSSLContext?>(nil)
-    private let addresses: [String: String]
     private let state = Mutex(State())
 
     /// Reads the certificates. Blocking.
-    init(_ tls: ClientTLSSettings, addresses: [String: String], idleLimit: Duration) throws(HTTPFailure) {
-        self.idleLimit = idleLimit
+    init(_ tls: ClientTLSSettings, _ options: ConnectionOptions) throws(HTTPFailure) {
         self.tls = tls
-        self.addresses = addresses
+        self.options = options
         // Taken before the files are read, so that a write in between is noticed at the next check.
         stamps = FileStamp.all(tls.files)
         settings = try TLSConfiguration(tls)
@@ -75,65 +82,70 @@ final class ClientConnections: Sendable {
         guard let address = RequestAddress(request.url) else {
             throw .cannotConnect("\(target): not a valid address")
         }
-        do {
-            let early = EarlyFailure()
-            let channel = try await channel(to: address.origin, by: deadline, early)
-            let answer = channel.eventLoop.makePromise(of: Exchange.Answer.self)
+        let origin = address.origin
+        let early = EarlyFailure()
+        func run(on channel: any Channel, by deadline: NIODeadline) async throws -> Exchange.Answer {
             let exchange = Exchange(
                 head: HTTPRequestHead(request, to: address), body: request.body, target: target, deadline: deadline,
-                maximumBody: maximumBody, answer: answer,
+                maximumBody: maximumBody, answer: channel.eventLoop.makePromise(),
                 release: { [weak self] channel in
-                    if let self { keep(channel, for: address.origin) } else { channel.close(promise: nil) }
+                    if let self { keep(channel, for: origin) } else { channel.close(promise: nil) }
                 })
-            channel.writeAndFlush(exchange).whenFailure { error in
-                answer.fail(early.error.withLock { $0 } ?? error)
-                channel.close(promise: nil)
+            return try await Self.run(exchange, on: channel, early)
+        }
+        do {
+            if let idle = takeIdle(origin) {
+                do { return try await run(on: idle, by: deadline) } catch {
+                    // The server or a firewall can close an idle connection just as it is reused.
+                    guard case .broken = HTTPFailure(error, target: target), !Task.isCancelled else { throw error }
+                    closeIdle(origin)
+                    guard request.isIdempotent, !state.withLock({ $0.isClosed }) else { throw error }
+                }
             }
-            return try await withTaskCancellationHandler {
-                try await answer.futureResult.get()
-            } onCancel: {
-                channel.close(promise: nil)
-            }
+            let opened = try await connect(to: origin, for: request, by: deadline, early)
+            remember(opened.channel)
+            return try await run(on: opened.channel, by: opened.deadline)
         } catch {
             throw Task.isCancelled ? .timedOut("\(target): cancelled") : HTTPFailure(error, target: target)
         }
     }
 
-    private func channel(to origin: Origin, by deadline: NIODeadline, _ early: EarlyFailure) async throws -> any Channel
-    {
-        if let idle = takeIdle(origin) { return idle }
+    private static func run(
+        _ exchange: Exchange, on channel: any Channel, _ early: EarlyFailure
+    ) async throws -> Exchange.Answer {
+        channel.writeAndFlush(exchange).whenFailure { error in
+            exchange.answer.fail(early.error.withLock { $0 } ?? error)
+            channel.close(promise: nil)
+        }
+        return try await withTaskCancellationHandler {
+            try await exchange.answer.futureResult.get()
+        } onCancel: {
+            channel.close(promise: nil)
+        }
+    }
+
+    private func connect(
+        to origin: Origin, for request: HTTPRequest, by deadline: NIODeadline, _ early: EarlyFailure
+    ) async throws -> (channel: any Channel, deadline: NIODeadline) {
         let context: NIOSSLContext? =
             if origin.isSecure {
                 if let made = context.withLock({ $0 }) { made } else { try await offPool { try self.makeContext() } }
             } else { nil }
-        let loop = PatroniEventLoop.shared.next()
-        let opened = loop.makePromise(of: (any Channel).self)
-        let opening = ClientBootstrap(group: loop).connectTimeout(max(.nanoseconds(1), deadline - .now()))
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try Self.prepare(channel, for: origin, context, early) }
-            }.connect(host: addresses[origin.host] ?? origin.host, port: origin.port)
-        opening.cascade(to: opened)
-        return try await withTaskCancellationHandler {
-            let channel = try await opened.futureResult.get()
-            remember(channel)
-            return channel
-        } onCancel: {
-            opened.fail(CancellationError())
-            opening.whenSuccess { $0.close(promise: nil) }
+        let host = options.addresses[origin.host] ?? origin.host
+        let accepted = options.acceptsAddressCertificates ? [origin.host, host] : [origin.host]
+        let names = tls.checksNames ? accepted : []
+        let target = request.target
+        let connector = TCPConnector(hosts: options.hosts, port: origin.port, target: target) { channel in
+            let pipeline = channel.pipeline.syncOperations
+            if let context {
+                try pipeline.addHandler(
+                    NIOSSLClientHandler.verifying(names, host: origin.host, target: target, context: context))
+            }
+            try pipeline.addHTTPClientHandlers()
+            try pipeline.addHandler(ExchangeHandler(isSecure: origin.isSecure, early))
         }
-    }
-
-    private static func prepare(
-        _ channel: any Channel, for origin: Origin, _ context: NIOSSLContext?, _ early: EarlyFailure
-    ) throws {
-        let pipeline = channel.pipeline.syncOperations
-        if let context {
-            // A server chooses its certificate by a name, which an address is not.
-            let name = IPAddress(origin.host) == nil ? origin.host : nil
-            try pipeline.addHandler(NIOSSLClientHandler(context: context, serverHostname: name))
-        }
-        try pipeline.addHTTPClientHandlers()
-        try pipeline.addHandler(ExchangeHandler(isSecure: origin.isSecure, early))
+        return try await connector.connect(
+            to: host, by: deadline, lookupAllowance: .nanoseconds(request.lookupAllowance.inNanoseconds))
     }
 
     // MARK: kept connections
@@ -159,8 +171,14 @@ final class ClientConnections: Sendable {
         }
     }
 
+    /// When one idle connection has turned out to be broken, the older ones to the same server probably are too.
+    private func closeIdle(_ origin: Origin) {
+        let idle = state.withLock { $0.idle.removeValue(forKey: origin) } ?? []
+        for connection in idle { connection.channel.close(promise: nil) }
+    }
+
     private func takeIdle(_ origin: Origin) -> (any Channel)? {
-        let oldest: NIODeadline = .now() - TimeAmount.nanoseconds(idleLimit.inNanoseconds)
+        let oldest: NIODeadline = .now() - TimeAmount.nanoseconds(options.idleLimit.inNanoseconds)
         let (found, stale) = state.withLock { state in
             var waiting = state.idle[origin] ?? []
             let stale = waiting.filter { $0.since < oldest }.map(\.channel)

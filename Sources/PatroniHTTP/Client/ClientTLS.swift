@@ -3,14 +3,16 @@
 import NIOSSL
 import PatroniConfiguration
 
+extension ClientTLSSettings {
+    /// Whether the server certificate must be issued for the host.
+    var checksNames: Bool { verifiesServer && verifiesHostname }
+}
+
 extension TLSConfiguration {
     init(_ settings: ClientTLSSettings) throws(HTTPFailure) {
         self = .makeClientConfiguration()
-        if !settings.verifiesServer {
-            certificateVerification = .none
-        } else if !settings.verifiesHostname {
-            certificateVerification = .noHostnameVerification
-        }
+        // The host name is checked per connection, by `NIOSSLClientHandler.verifying`.
+        certificateVerification = settings.verifiesServer ? .noHostnameVerification : .none
         do throws(TLSFileError) {
             if let text = settings.authoritiesText, settings.verifiesServer {
                 trustRoots = .certificates(try TLSFiles.certificates(in: text, "CA certificate"))

@@ -19,13 +19,18 @@ package final class HTTPTransport: Sendable {
     private let pause: Duration
 
     /// Fails when a certificate or key of `tls` can't be used. Names in `addresses` are not looked up: the connection
-    /// goes to the address given there, and the certificate must still be the name's.
+    /// goes to the address given there, and the certificate must still be the name's. With
+    /// `acceptsAddressCertificates`, a certificate for that address is accepted too.
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addresses: [String: String] = [:],
+        acceptsAddressCertificates: Bool = false, hosts: HostCache = .shared,
         time: any TimeSource = SystemTime(), logger: Logger? = nil, lookingEvery pause: Duration = .seconds(10),
         idleLimit: Duration = .seconds(45)
     ) throws(HTTPFailure) {
-        choice = Mutex(ConnectionChoice(try ClientConnections(tls, addresses: addresses, idleLimit: idleLimit)))
+        let options = ConnectionOptions(
+            addresses: addresses, acceptsAddressCertificates: acceptsAddressCertificates, idleLimit: idleLimit,
+            hosts: hosts)
+        choice = Mutex(ConnectionChoice(try ClientConnections(tls, options)))
         self.addresses = addresses
         self.time = time
         self.logger = logger
@@ -47,9 +52,9 @@ package final class HTTPTransport: Sendable {
     private func connections(
         _ tls: ClientTLSSettings, newerThan before: ClientConnections
     ) async throws(HTTPFailure) -> ClientConnections? {
-        try await offPool { [addresses] () throws(HTTPFailure) -> ClientConnections? in
+        try await offPool { () throws(HTTPFailure) -> ClientConnections? in
             if tls == before.tls, FileStamp.all(tls.files) == before.stamps { return nil }
-            return try ClientConnections(tls, addresses: addresses, idleLimit: before.idleLimit)
+            return try ClientConnections(tls, before.options)
         }
     }
 
@@ -148,6 +153,8 @@ package struct HTTPStream: Sendable {
         (status, headers, body) = (answer.whole.status, answer.whole.headers, answer.rest)
         (self.target, self.connections) = (target, connections)
     }
+
+    package func header(_ name: String) -> String? { HTTPAnswer(status: status, headers: headers).header(name) }
 
     /// Hands over the pieces of the body as the network delivers them, until the body ends, the task is cancelled or `take`
     /// returns false. Call it once; the connection is closed when it returns before the end.

@@ -1,7 +1,6 @@
 // Connections for messages that follow their length, in both directions, as in ZooKeeper's protocol.
 
 import NIOCore
-import NIOPosix
 import NIOSSL
 import PatroniConfiguration
 import PatroniCore
@@ -31,20 +30,18 @@ package final class MessageConnector: Sendable {
     ) async throws(HTTPFailure) -> MessageConnection {
         let context = try await offPool { () throws(HTTPFailure) in try self.context() }
         let patience = TimeAmount.nanoseconds(max(1, (deadline - time.now).inNanoseconds))
+        let names = settings?.checksNames == true ? [endpoint.host] : []
+        let connector = TCPConnector(port: endpoint.port, target: "\(endpoint)") { channel in
+            let pipeline = channel.pipeline.syncOperations
+            if let context {
+                try pipeline.addHandler(
+                    NIOSSLClientHandler.verifying(names, host: endpoint.host, target: "\(endpoint)", context: context))
+            }
+            try pipeline.addHandler(MessageReader(endpoint, take))
+        }
         do {
-            let channel = try await ClientBootstrap(group: PatroniEventLoop.shared).connectTimeout(patience)
-                .channelInitializer { channel in
-                    channel.eventLoop.makeCompletedFuture {
-                        if let context {
-                            // A server chooses its certificate by a name, which an address is not.
-                            let name = IPAddress(endpoint.host) == nil ? endpoint.host : nil
-                            try channel.pipeline.syncOperations.addHandler(
-                                NIOSSLClientHandler(context: context, serverHostname: name))
-                        }
-                        try channel.pipeline.syncOperations.addHandler(MessageReader(endpoint, take))
-                    }
-                }.connect(host: endpoint.host, port: endpoint.port).get()
-            return MessageConnection(channel: channel)
+            return MessageConnection(
+                channel: try await connector.connect(to: endpoint.host, by: .now() + patience).channel)
         } catch {
             throw HTTPFailure(error, target: "\(endpoint)")
         }

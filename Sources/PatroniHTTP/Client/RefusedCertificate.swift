@@ -49,19 +49,17 @@ enum ShownCertificate {
         defer { limit.cancel() }
         do {
             let context = try NIOSSLContext(configuration: .makeClientConfiguration())
-            let channel = try await ClientBootstrap(group: loop).connectTimeout(.seconds(2)).channelInitializer {
-                channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let tls = try NIOSSLClientHandler(
-                        context: context, serverHostname: IPAddress(name) == nil ? name : nil,
-                        customVerificationCallback: { chain, verdict in
-                            found.succeed(chain.first)
-                            // Only the certificate is wanted, so the handshake ends here.
-                            verdict.succeed(.failed)
-                        })
-                    try channel.pipeline.syncOperations.addHandler(tls)
-                }
-            }.connect(host: host, port: port).get()
+            let connector = TCPConnector(port: port, target: name) { channel in
+                let tls = try NIOSSLClientHandler(
+                    context: context, serverHostname: IPAddress(name) == nil ? name : nil,
+                    customVerificationCallback: { chain, verdict in
+                        found.succeed(chain.first)
+                        // Only the certificate is wanted, so the handshake ends here.
+                        verdict.succeed(.failed)
+                    })
+                try channel.pipeline.syncOperations.addHandler(tls)
+            }
+            let channel = try await connector.connect(to: host, by: .now() + .seconds(2)).channel
             channel.closeFuture.whenComplete { _ in found.succeed(nil) }
             let certificate = try await found.futureResult.get()
             channel.close(promise: nil)

@@ -1,0 +1,72 @@
+// Checks that a server certificate was issued for the host that the client meant to reach (RFC 9110, 4.3.4).
+
+import NIOCore
+import NIOSSL
+
+/// The identities in a certificate. NIOSSL's own check is not used, because it accepts any certificate that contains
+/// the peer's IP address and rejects host names with underscores.
+package struct CertificateNames: Sendable {
+    /// Part of the error message if a certificate does not match.
+    package static let mismatch = "failedToValidateHostname"
+
+    private var dnsNames: [String] = []
+    private var addresses: [[UInt8]] = []
+
+    init(_ certificate: NIOSSLCertificate) {
+        let alternatives = certificate._subjectAlternativeNames()
+        for name in alternatives {
+            if name.nameType == .dnsName { dnsNames.append(String(decoding: name.contents, as: UTF8.self)) }
+            if name.nameType == .ipAddress { addresses.append(Array(name.contents)) }
+        }
+        // The common name applies only if there are no alternative names. It is then the description's last field.
+        let text = certificate.description
+        if alternatives.isEmpty, let field = text.firstRange(of: ";common_name=") {
+            dnsNames = [String(text[field.upperBound...].dropLast())]
+        }
+    }
+
+    /// An IP address matches only an IP address entry, and a host name only a DNS entry.
+    func covers(_ host: String) -> Bool {
+        if let address = IPAddress(host) { return addresses.contains(address.bytes) }
+        let labels = Self.labels(host)
+        return dnsNames.contains { Self.matches(pattern: Self.labels($0), labels) }
+    }
+
+    /// A wildcard is valid only in the leftmost label, matches within that label, and never applies to IDNA labels.
+    private static func matches(pattern: [[UInt8]], _ labels: [[UInt8]]) -> Bool {
+        guard let wanted = pattern.first, let label = labels.first, !label.isEmpty,
+            pattern.dropFirst() == labels.dropFirst()
+        else { return false }
+        let parts = wanted.split(separator: UInt8(ascii: "*"), omittingEmptySubsequences: false)
+        guard parts.count == 2 else { return wanted == label }
+        return label.count >= wanted.count && !label.starts(with: "xn--".utf8) && label.starts(with: parts[0])
+            && label.suffix(parts[1].count) == parts[1]
+    }
+
+    /// The labels in ASCII lower case, without the root label.
+    private static func labels(_ name: String) -> [[UInt8]] {
+        var bytes = name.utf8.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 | 0x20 : $0 }
+        if bytes.last == UInt8(ascii: ".") { bytes.removeLast() }
+        return bytes.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false).map { Array($0) }
+    }
+}
+
+extension NIOSSLClientHandler {
+    /// A handler that sends no application data unless the certificate covers one of `acceptedNames`. If that list is
+    /// empty, names are not checked.
+    static func verifying(
+        _ acceptedNames: [String], host: String, target: String, context: NIOSSLContext
+    ) throws -> NIOSSLClientHandler {
+        // SNI does not allow IP addresses.
+        let serverName = IPAddress(host) == nil ? host : nil
+        if acceptedNames.isEmpty { return try NIOSSLClientHandler(context: context, serverHostname: serverName) }
+        return try _makeSSLClientHandler(context: context, serverHostname: serverName) { certificate, channel in
+            if acceptedNames.contains(where: CertificateNames(certificate).covers) {
+                return channel.eventLoop.makeSucceededVoidFuture()
+            }
+            return channel.eventLoop.makeFailedFuture(
+                HTTPFailure.tls(
+                    "\(target): the server certificate is not valid for \"\(host)\" (\(CertificateNames.mismatch))"))
+        }
+    }
+}

@@ -1,0 +1,73 @@
+// Host name lookups for outgoing connections, and the last successful result of each.
+
+import NIOCore
+import NIOPosix
+import PatroniPlatform
+import Synchronization
+
+/// Runs at most one lookup per host, each on its own thread. NIO's resolver has one serial queue, on which a slow name
+/// would delay every other connection, including those to the DCS.
+package final class HostCache: Sendable {
+    /// A lookup that is running or has just finished.
+    struct Lookup: Sendable {
+        let start: NIODeadline
+        /// Empty if the name could not be resolved.
+        let result: EventLoopFuture<[String]>
+        /// The result of the last successful lookup, or empty if there is no recent one.
+        let previous: [String]
+    }
+
+    private struct Entry {
+        var addresses: [String] = []
+        var expiry = NIODeadline.distantPast
+        var running: Lookup?
+    }
+
+    /// Uses the system resolver.
+    package static let shared = HostCache { HostResolver.addresses(of: $0) }
+
+    private static let retention = TimeAmount.minutes(10)
+    private let resolve: @Sendable (String) -> [String]
+    private let entries = Mutex<[String: Entry]>([:])
+
+    /// `resolve` is allowed to block.
+    package init(resolve: @escaping @Sendable (String) -> [String]) { self.resolve = resolve }
+
+    /// Starts a lookup, or joins the one that is running.
+    func lookUp(_ host: String) -> Lookup {
+        entries.withLock { entries in
+            if let running = entries[host]?.running { return running }
+            let now = NIODeadline.now()
+            entries = entries.filter { $0.value.running != nil || $0.value.expiry > now }
+            let promise = PatroniEventLoop.shared.next().makePromise(of: [String].self)
+            let lookup = Lookup(start: now, result: promise.futureResult, previous: entries[host]?.addresses ?? [])
+            let code = OwnThread.start(name: "resolver") { promise.succeed(self.resolveAndStore(host)) }
+            if code == 0 { entries[host, default: Entry()].running = lookup } else { promise.succeed(lookup.previous) }
+            return lookup
+        }
+    }
+
+    private func resolveAndStore(_ host: String) -> [String] {
+        let addresses = resolve(host)
+        entries.withLock { entries in
+            entries[host]?.running = nil
+            if !addresses.isEmpty { entries[host] = Entry(addresses: addresses, expiry: .now() + Self.retention) }
+        }
+        return addresses
+    }
+}
+
+extension HostCache.Lookup {
+    /// The result, or nil if the lookup is still running at `deadline`.
+    func addresses(by deadline: NIODeadline) async throws -> [String]? {
+        let promise = result.eventLoop.makePromise(of: [String]?.self)
+        result.whenSuccess { promise.succeed($0) }
+        let timer = result.eventLoop.scheduleTask(deadline: deadline) { promise.succeed(nil) }
+        defer { timer.cancel() }
+        return try await withTaskCancellationHandler {
+            try await promise.futureResult.get()
+        } onCancel: {
+            promise.fail(CancellationError())
+        }
+    }
+}

@@ -1,0 +1,80 @@
+// Opens outgoing TCP connections without letting slow DNS make a reachable server look unreachable.
+
+import NIOCore
+import NIOPosix
+
+/// Connects to a host by name or address.
+struct TCPConnector: Sendable {
+    /// How long a lookup can take before the host's previous addresses are tried.
+    private static let lookupGrace = TimeAmount.milliseconds(200)
+
+    var hosts = HostCache.shared
+    let port: Int
+    /// Prefix of error messages.
+    let target: String
+    let initialize: @Sendable (any Channel) throws -> Void
+
+    /// Time spent waiting for DNS extends the deadline by at most `lookupAllowance`. Returns the extended deadline.
+    func connect(
+        to host: String, by deadline: NIODeadline, lookupAllowance: TimeAmount = .zero
+    ) async throws -> (channel: any Channel, deadline: NIODeadline) {
+        if IPAddress(host) != nil { return (try await open([host], by: deadline), deadline) }
+        let start = NIODeadline.now()
+        let lookup = hosts.lookUp(host)
+        var extended: NIODeadline { deadline + min(lookupAllowance, .now() - start) }
+        var previousFailure: (any Error)?
+        if !lookup.previous.isEmpty,
+            try await lookup.addresses(by: min(deadline, lookup.start + Self.lookupGrace)) == nil
+        {
+            let end = extended
+            do { return (try await open(lookup.previous, by: end), end) } catch { previousFailure = error }
+        }
+        let found = try await lookup.addresses(by: deadline + lookupAllowance)
+        let addresses = found ?? []
+        if let previousFailure, Set(addresses).isSubset(of: lookup.previous) { throw previousFailure }
+        if addresses.isEmpty {
+            let reason = found == nil ? "could not be resolved in time" : "can't be resolved"
+            throw HTTPFailure.cannotConnect("\(target): the name \(host) \(reason)")
+        }
+        let end = extended
+        return (try await open(addresses, by: end), end)
+    }
+
+    private func open(_ addresses: [String], by deadline: NIODeadline) async throws -> any Channel {
+        let loop = PatroniEventLoop.shared.next()
+        // Only getaddrinfo parses an IPv6 zone. It does not block for a numeric address.
+        let sockets = addresses.compactMap { address in
+            address.contains("%")
+                ? try? SocketAddress.makeAddressResolvingHost(address, port: port)
+                : try? SocketAddress(ipAddress: address, port: port)
+        }
+        let opened = loop.makePromise(of: (any Channel).self)
+        let opening = ClientBootstrap(group: loop).connectTimeout(max(.nanoseconds(1), deadline - .now()))
+            .resolver(KnownAddresses(addresses: sockets, loop: loop))
+            .channelInitializer { [initialize] channel in
+                channel.eventLoop.makeCompletedFuture { try initialize(channel) }
+            }.connect(host: addresses.joined(separator: ", "), port: port)
+        opening.cascade(to: opened)
+        return try await withTaskCancellationHandler {
+            try await opened.futureResult.get()
+        } onCancel: {
+            opened.fail(CancellationError())
+            opening.whenSuccess { $0.close(promise: nil) }
+        }
+    }
+}
+
+/// Passes resolved addresses to NIO, which tries them in parallel (RFC 8305).
+private struct KnownAddresses: Resolver, Sendable {
+    let addresses: [SocketAddress]
+    let loop: any EventLoop
+
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { addresses(in: .inet) }
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { addresses(in: .inet6) }
+    func cancelQueries() {}
+
+    /// Completes in a later tick, so that NIO has sent both queries before it handles the first result.
+    private func addresses(in family: NIOBSDSocket.ProtocolFamily) -> EventLoopFuture<[SocketAddress]> {
+        loop.submit { addresses.filter { $0.protocol == family } }
+    }
+}
