@@ -44,12 +44,27 @@ import Testing
         await ours.close()
     }
 
-    @Test func `a leader may count on half a ttl only`() async throws {
+    @Test func `the lease lasts for the whole ttl`() async throws {
         let bench = try await StoreBench(.consul)
         let store = try await bench.store("a", ttl: .seconds(30))
-        #expect(await store.acquireLeader(by: bench.soon()) == .held(for: .seconds(15)))
-        #expect(await store.renewLeader(by: bench.soon()) == .held(for: .seconds(15)))
+        #expect(await store.acquireLeader(by: bench.soon()) == .held(for: .seconds(30)))
+        #expect(await store.renewLeader(by: bench.soon()) == .held(for: .seconds(30)))
         await store.close()
+    }
+
+    /// The lease depends on this behaviour, which Consul does not document as a guarantee.
+    @Test func `Consul keeps the leader lock until the lease has expired`() async throws {
+        let bench = try await StoreBench(.consul)
+        let (leader, replica) = (try await bench.store("a", ttl: .seconds(2)), try await bench.store("b"))
+        let sent = SystemTime().now
+        #expect(await leader.acquireLeader(by: bench.soon()) == .held(for: .seconds(2)))
+        while try await replica.readNewest(by: bench.soon()).leader != nil, SystemTime().now < sent + .seconds(60) {
+            await bench.pause(0.02)
+        }
+        #expect(SystemTime().now >= sent + .seconds(2))
+        #expect(try await replica.readNewest(by: bench.soon()).leader == nil)
+        await leader.close()
+        await replica.close()
     }
 
     @Test func `the shortest ttl is read from the refusal`() {

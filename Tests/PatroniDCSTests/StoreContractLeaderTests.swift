@@ -138,8 +138,7 @@ import Testing
         _ = await a.publishMember(["state": "running"], by: bench.soon())
         _ = try await a.readCluster(by: bench.soon())
         await a.use(StoreTimings(ttl: bench.lasting(4), loopWait: .seconds(1), retryTimeout: .seconds(5)))
-        // Consul promises a half only, and keeps it for the other half, too.
-        let granted = kind == .consul ? bench.lasting(4) / 2 : bench.lasting(4)
+        let granted = bench.lasting(4)
         #expect(await a.renewLeader(by: bench.soon()) == .held(for: granted))
         #expect(await a.publishMember(["state": "running"], by: bench.soon()).isWritten)
         #expect(try await b.readCluster(by: bench.soon()).leader?.name == "a")

@@ -47,30 +47,33 @@ final class ConsulServer: KeyServer {
 
     // MARK: sessions
 
-    /// Consul ends a session between one and two of its ttls after the last renewal, so Patroni asks for half the ttl
-    /// (DCS-195). Only one is guaranteed, so a leader counts on no more.
+    /// Consul documents that a session lasts between one and two of its TTLs. Its servers always set the timer to exactly two
+    /// (`SessionTTLMultiplier`). Patroni relies on that and requests half the ttl (DCS-195), and so does this client: with one
+    /// TTL, the lease would be too short to outlast an outage of `retry_timeout`.
+    private static let sessionTTLMultiplier = 2
+
     func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
-        var validity = max(ttl / 2, leastValidity.withLock { $0 })
+        var sessionTTL = max(ttl / Self.sessionTTLMultiplier, leastValidity.withLock { $0 })
         let checks = await gateway.settings.checks
         while true {
             let body: JSON = [
                 "Name": .string(sessionName), "Checks": .array(checks.map(JSON.string)), "LockDelay": "0.001s",
-                "Behavior": "delete", "TTL": .string("\(validity.inNanoseconds / 1_000_000)ms"),
+                "Behavior": "delete", "TTL": .string("\(sessionTTL.inNanoseconds / 1_000_000)ms"),
             ]
             let answer = try await gateway.call(
                 ConsulCall(method: .put, path: "session/create", body: body), isUrgent: isUrgent, by: deadline)
             if let id = answer.json["ID"]?.string {
-                service?.use(validity)
-                return SessionGrant(id: id, validity: validity, revision: nil)
+                service?.use(sessionTTL)
+                return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
             }
-            guard let least = Self.leastValidity(in: answer.text), least > validity else {
+            guard let least = Self.leastValidity(in: answer.text), least > sessionTTL else {
                 throw StoreFailure(.protocolViolation, "consul: no session: \(answer.text)")
             }
             logger.warning(
                 "consul keeps every session for at least \(least): a primary that dies is replaced after up to \(least * 2)"
             )
             leastValidity.withLock { $0 = least }
-            validity = least
+            sessionTTL = least
         }
     }
 
@@ -86,11 +89,11 @@ final class ConsulServer: KeyServer {
         let answer = try await gateway.call(
             ConsulCall(method: .put, path: "session/renew/\(id)"), isUrgent: isUrgent, by: deadline)
         guard answer.status == 200, let session = answer.json.array?.first else { return nil }
-        guard let validity = session["TTL"]?.string.flatMap(GoDuration.parse) else {
+        guard let sessionTTL = session["TTL"]?.string.flatMap(GoDuration.parse) else {
             throw StoreFailure(.protocolViolation, "consul: a session without a ttl: \(answer.text)")
         }
         service?.lookAgain()
-        return SessionGrant(id: id, validity: validity, revision: nil)
+        return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
     }
 
     // MARK: reading
