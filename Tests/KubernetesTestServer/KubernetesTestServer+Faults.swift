@@ -60,6 +60,18 @@ extension KubernetesTestServer {
     /// Forgets the past: watches from old versions end with 410, reads of old versions are refused with 410.
     package func compact() { core.state.withLock { $0.store.compact() } }
 
+    /// Takes a snapshot of the objects and the version counter, and returns a function that restores it. Watches that are
+    /// open during the restore report nothing afterwards, like watches from a version that the server has not reached.
+    package func snapshot() -> @Sendable () -> Void {
+        let saved = core.state.withLock { $0.store }
+        return { [core] in
+            core.state.withLock { state in
+                state.store = saved
+                state.watchers = [:]
+            }
+        }
+    }
+
     // MARK: watches
 
     package var watchCount: Int { core.state.withLock { $0.watchers.count } }

@@ -28,7 +28,8 @@ struct EndpointSubsets: Sendable {
     private func isRight(_ current: JSON?) -> Bool {
         guard let subset = current?.array?.first, current?.array?.count == 1,
             let addresses = subset["addresses"]?.array, addresses.count == 1, addresses[0]["ip"]?.string == ip,
-            let found = subset["ports"]?.array, found.count == ports.count
+            subset["notReadyAddresses"]?.array?.isEmpty ?? true, let found = subset["ports"]?.array,
+            found.count == ports.count
         else { return false }
         return ports.allSatisfy { port in found.contains { Self.isSame($0, port) } }
     }

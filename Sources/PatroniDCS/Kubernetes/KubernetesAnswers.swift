@@ -34,6 +34,9 @@ struct KubernetesAnswer: Sendable {
 }
 
 extension KubernetesAnswer {
+    /// The delay for a `Retry-After` value. It is capped, so that a misconfigured proxy cannot disable watches for days.
+    static func retryDelay(seconds: Int64?) -> Duration { .seconds(min(max(0, seconds ?? 0), 600)) }
+
     /// `retriable` are the statuses worth another try; so is every answer that says when to come back.
     init(_ answer: HTTPAnswer, from server: KubernetesServer, retriable: Set<Int>) throws(RequestFailure) {
         let json = answer.json
@@ -44,7 +47,7 @@ extension KubernetesAnswer {
         }
         let text = json?["message"]?.string ?? answer.text
         reason = String(text.prefix(300).split(separator: "\n").first ?? "status \(status)")
-        let wait = answer.header("retry-after").map { Int64($0).map { Duration.seconds(max(0, $0)) } ?? .zero }
+        let wait = answer.header("retry-after").map { Self.retryDelay(seconds: Int64($0)) }
         if wait == nil, !retriable.contains(status) { return }
         let failure = StoreFailure(
             refusal == .forbidden ? .denied : .unavailable,

@@ -30,15 +30,23 @@ struct KubernetesCache: Sendable {
         return true
     }
 
-    /// Takes over the answer to a request that was sent when ``touches`` was `since`. If the object has not changed here
-    /// meanwhile, even an older version counts: the server's own store was restored from a backup. True when it was news.
+    /// Takes over the response to a read or write that was sent when ``touches`` was `since`. If the object has not changed here
+    /// meanwhile, even an older version applies: the server's etcd was restored from a backup. True when it was news.
     mutating func confirm(_ object: KubernetesObject, since: Int) -> Bool {
         if touched[object.name, default: 0] > since { return set(object) }
-        if objects[object.name]?.version == object.version { return false }
+        if objects[object.name]?.isSameState(as: object) == true { return false }
         removed[object.name] = nil
         touch(object.name)
         objects[object.name] = object
         return true
+    }
+
+    /// Whether such a response is older than what the server had returned before the request was sent.
+    func isRollback(_ object: KubernetesObject, since: Int) -> Bool {
+        guard touched[object.name, default: 0] <= since,
+            let known = objects[object.name]?.version ?? removed[object.name]
+        else { return false }
+        return object.version.precedes(known)
     }
 
     /// True when the object was there.
@@ -57,19 +65,27 @@ struct KubernetesCache: Sendable {
         objects[name] = nil
     }
 
-    /// Takes over a list that was requested when ``touches`` was `since`. Objects that changed here meanwhile are newer and
-    /// stay. True when the list showed a change that no event had reported.
+    /// Takes over a list that was requested when ``touches`` was `since`. For objects that changed here meanwhile the newer
+    /// version wins, and for all others the list does. True when the list showed a change that no event had reported.
     @discardableResult
     mutating func replace(with list: KubernetesList, since: Int) -> Bool {
         let fresh = Dictionary(list.objects.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
         var hasNews = false
         for name in Set(objects.keys).union(fresh.keys) {
-            if touched[name, default: 0] > since { continue }
-            if objects[name]?.version != fresh[name]?.version { hasNews = true }
-            objects[name] = fresh[name]
+            let isUntouched = touched[name, default: 0] <= since
+            if let object = fresh[name] {
+                // ``forget(_:)`` records no version to compare with.
+                if !isUntouched, objects[name] == nil, removed[name] == nil { continue }
+                if confirm(object, since: since), isUntouched { hasNews = true }
+            } else if isUntouched {
+                forget(name)
+                hasNews = true
+            } else {
+                remove(name, at: list.version)
+            }
         }
         version = list.version
-        removed = [:]
+        removed = removed.filter { touched[$0.key, default: 0] > since }
         return hasNews
     }
 

@@ -112,7 +112,7 @@ actor KubernetesGateway: StoreGateway {
             if !isAlive, let used, transports[server] === used { dropConnections(to: server) }
             // Only these errors are about the certificate: a handshake may also fail because the server is dying.
             if case .tls(let reason) = error, server != servers.service,
-                reason.contains("failedToValidateHostname") || reason.contains("CERTIFICATE_VERIFY_FAILED")
+                reason.contains(CertificateNames.mismatch) || reason.contains("CERTIFICATE_VERIFY_FAILED")
             {
                 noteWrongCertificate(reason)
             }
@@ -159,7 +159,10 @@ actor KubernetesGateway: StoreGateway {
         guard let address = server.address else { return try HTTPTransport(tls: access.tls, time: time) }
         let host = server.url.dropFirst(server.url.firstRange(of: "://")?.upperBound.utf16Offset(in: server.url) ?? 0)
         let name = Endpoint.split(String(host), defaultPort: 443)?.host ?? String(host)
-        return try HTTPTransport(tls: access.tls, addresses: [name: address], time: time)
+        // With `bypass_api_service`, the address is the API server's published identity. With `tls-server-name` it is not.
+        return try HTTPTransport(
+            tls: access.tls, addresses: [name: address], acceptsAddressCertificates: server != access.server, time: time
+        )
     }
 
     private func transport(_ server: KubernetesServer) throws(HTTPFailure) -> HTTPTransport {

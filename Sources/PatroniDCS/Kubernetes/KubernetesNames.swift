@@ -81,6 +81,8 @@ struct KubernetesNames: Sendable, Hashable {
     var configuration: String { "\(base)-config" }
     var failover: String { "\(base)-failover" }
     var sync: String { "\(base)-sync" }
+    /// The Endpoints that only store annotations. Empty with ConfigMaps.
+    var endpointsWithoutTraffic: [KubernetesPlace] { usesEndpoints ? [sync, failover, configuration].map(plain) : [] }
     /// The Service that clients use; EndpointSlices belong to it.
     var service: String { base }
 

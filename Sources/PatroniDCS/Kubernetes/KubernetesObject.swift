@@ -58,11 +58,24 @@ struct KubernetesObject: Sendable, Hashable {
         return mine < theirs
     }
 
+    /// After an etcd restore, versions are reused for different contents.
+    func isSameState(as other: KubernetesObject) -> Bool {
+        version == other.version && uid == other.uid && annotations == other.annotations && labels == other.labels
+    }
+
     /// The entries of a JSON object whose values are strings.
     static func texts(_ json: JSON?) -> [String: String] {
         var texts: [String: String] = [:]
         for (name, value) in json?.object?.pairs ?? [] { texts[name] = value.string }
         return texts
+    }
+}
+
+extension KeyVersion {
+    /// False if either resource version is not numeric.
+    func precedes(_ other: KeyVersion) -> Bool {
+        guard let mine = number, let theirs = other.number else { return false }
+        return mine < theirs
     }
 }
 

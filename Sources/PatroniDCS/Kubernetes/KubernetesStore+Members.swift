@@ -65,6 +65,7 @@ extension KubernetesStore {
         let call = KubernetesCall(
             method: .patch, path: KubernetesResource.pods.path(namespace, name), body: ["metadata": metadata.json],
             expected: [.conflict, .absent])
+        let since = caches[.pods]?.touches ?? 0
         do throws(StoreFailure) {
             let answer = try await gateway.call(call, by: deadline)
             if answer.refusal == .conflict { return .conflict }
@@ -76,7 +77,7 @@ extension KubernetesStore {
             }
             let pod = try object(answer)
             warnOfUnselected(pod)
-            take(pod, as: .pods)
+            confirm(pod, as: .pods, since: since)
             return .written(pod.version)
         } catch {
             return .unknown(error)

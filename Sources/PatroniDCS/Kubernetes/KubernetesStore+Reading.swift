@@ -14,6 +14,7 @@ extension KubernetesStore {
         }
         let stale = watched.filter { isControl || !isFresh($0) }
         if !stale.isEmpty { try await readFromServer(stale, by: deadline) }
+        protectEndpoints()
         return Cluster(keys: view.keys)
     }
 
@@ -55,6 +56,7 @@ extension KubernetesStore {
     func list(_ resource: KubernetesResource, by deadline: Moment) async throws(StoreFailure) {
         let since = caches[resource]?.touches ?? 0
         let stream = streams[resource]
+        let knownVersion = caches[resource]?.version
         let call = KubernetesCall(
             path: resource.path(namespace), query: KubernetesQuery(("labelSelector", names.selector)))
         guard let list = KubernetesList(try await gateway.call(call, by: deadline).json) else {
@@ -62,6 +64,7 @@ extension KubernetesStore {
         }
         let hadNews = caches[resource, default: KubernetesCache()].replace(with: list, since: since)
         noteChanges()
+        if let knownVersion, list.version.precedes(knownVersion) { return resynchronize(except: resource) }
         guard let stream, let now = streams[resource], now.number == stream.number else { return }
         // The server is back, and the watch has not noticed yet.
         if now.isCutOff { return restartWatch(resource) }
@@ -88,7 +91,7 @@ extension KubernetesStore {
             return nil
         }
         let object = try object(answer)
-        if caches[resource, default: KubernetesCache()].confirm(object, since: since) { noteChanges() }
+        confirm(object, as: resource, since: since)
         return cached(resource, name) ?? object
     }
 

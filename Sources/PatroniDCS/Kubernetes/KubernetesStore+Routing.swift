@@ -4,7 +4,9 @@ import Logging
 import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
+import PatroniKeys
 import PatroniPlatform
+import PatroniPorts
 
 /// An EndpointSlice of ours, as it is to be written. Pure.
 struct LeaderSlice: Sendable {
@@ -53,6 +55,21 @@ struct LeaderSlice: Sendable {
         return body
     }
 
+    /// Whether the stored slice routes traffic exactly as this one does. Fields that other clients have added are ignored.
+    func matches(_ stored: JSON) -> Bool {
+        let endpoints = stored["endpoints"]?.array ?? []
+        if addresses.isEmpty { return endpoints.isEmpty }
+        let wanted = body(isNew: false)
+        let labels = KubernetesObject.texts(stored["metadata"]?["labels"])
+        func describe(_ ports: JSON?) -> [[JSON?]] {
+            (ports?.array ?? []).map { [$0["name"] ?? "", $0["port"], $0["protocol"]] }
+        }
+        return endpoints.count == 1 && endpoints[0]["addresses"] == endpoint["addresses"]
+            && endpoints[0]["conditions"]?["ready"]?.bool != false
+            && describe(stored["ports"]) == describe(wanted["ports"])
+            && KubernetesObject.texts(wanted["metadata"]?["labels"]).allSatisfy { labels[$0.key] == $0.value }
+    }
+
     private var endpoint: JSONObject {
         var endpoint: JSONObject = [
             "addresses": .array(addresses.map(JSON.string)), "conditions": ["ready": true],
@@ -75,17 +92,22 @@ extension KubernetesStore {
         return pod.podIPs.isEmpty ? [pod.podIP].compactMap { $0 } : pod.podIPs
     }
 
-    /// Runs beside the turn: the lock decides which member leads, and must not wait for this.
+    /// Writes the slices, and then checks them once per HA loop cycle, because the documented RBAC permissions do not include
+    /// watching them. Runs beside the turn: the lock decides which member leads, and must not wait for this.
     func routeIfNeeded() {
         guard settings.leaderObject == .lease, routing == nil, !isClosed else { return }
         let addresses = ownAddresses
-        if addresses.isEmpty || routed == addresses { return }
+        // If the pod has no address yet, the previous leader's address is still removed.
+        if addresses.isEmpty, cached(.pods, member.text) == nil { return }
+        let isRecheck = routed?.addresses == addresses
+        if isRecheck, let last = routed?.at, time.now - last < timings.loopWait / 2 { return }
         let deadline = time.now + .seconds(3)
         let attempt = routeAttempts
         routing = Task {
-            let isDone = await self.route(addresses, by: deadline)
+            let isDone = await self.route(addresses, isRecheck: isRecheck, by: deadline)
+            if attempt == routeAttempts { await clearFormerLock(keeping: addresses, by: deadline) }
             guard attempt == routeAttempts else { return }
-            if isDone { routed = addresses }
+            if isDone { routed = (addresses, time.now) }
             routing = nil
         }
     }
@@ -105,19 +127,56 @@ extension KubernetesStore {
         _ = await route([], by: min(deadline, time.now + .seconds(2)))
     }
 
-    private func route(_ addresses: [String], by deadline: Moment) async -> Bool {
+    private func route(_ addresses: [String], isRecheck: Bool = false, by deadline: Moment) async -> Bool {
         var isDone = true
         for family in LeaderSlice.Family.allCases {
             let own = addresses.filter { LeaderSlice.Family(of: $0) == family }
             let slice = LeaderSlice(
                 namespace: namespace, names: names, family: family, addresses: own, ports: settings.ports,
                 pod: cached(.pods, member.text), owner: lock)
-            do throws(StoreFailure) { try await write(slice, by: deadline) } catch {
+            do throws(StoreFailure) {
+                if isRecheck { try await repair(slice, by: deadline) } else { try await write(slice, by: deadline) }
+            } catch {
                 isDone = false
                 logger.warning("the EndpointSlice of the leader (\(family.rawValue)) is not written: \(error)")
             }
         }
         return isDone
+    }
+
+    private func repair(_ slice: LeaderSlice, by deadline: Moment) async throws(StoreFailure) {
+        let name = names.slice(slice.family.rawValue)
+        let call = KubernetesCall(
+            path: KubernetesResource.endpointslices.path(namespace, name), expected: [.absent, .forbidden])
+        let stored = try await gateway.call(call, by: deadline)
+        // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
+        if stored.refusal == .forbidden { return try await write(slice, by: deadline) }
+        if stored.isDone ? slice.matches(stored.json) : slice.addresses.isEmpty { return }
+        // The change might be a new leader's, which the cache does not show yet.
+        let current = try await look(at: names.mainLock, by: deadline)
+        guard current.flatMap({ LeaderRecord($0.annotations).leader }) == member.text else { return }
+        logger.warning(
+            "EndpointSlice \"\(name)\" was \(stored.isDone ? "changed" : "deleted") by another client; restoring it")
+        try await write(slice, by: deadline)
+    }
+
+    /// After a migration to a Lease, the Endpoints that were the lock can still hold a former leader's address. Kubernetes
+    /// mirrors that address into another EndpointSlice of the same Service.
+    private func clearFormerLock(keeping addresses: [String], by deadline: Moment) async {
+        let place = KubernetesPlace(resource: .endpoints, name: names.service)
+        guard names.olderLock != place, let former = cached(place), LeaderRecord(former.annotations).renewTime != nil
+        else { return }
+        let stored = (former.subsets?.array ?? []).flatMap { $0["addresses"]?.array ?? [] }.compactMap {
+            $0["ip"]?.string
+        }
+        if stored.allSatisfy(addresses.contains) { return }
+        logger.warning("removing the address of a former leader from Endpoints \"\(place.name)\"")
+        do throws(StoreFailure) {
+            _ = try await send(
+                KubernetesWrite(place: place, annotations: [], subsets: []), if: .version(former.version), by: deadline)
+        } catch {
+            logger.warning("could not update Endpoints \"\(place.name)\": \(error)")
+        }
     }
 
     private func write(_ slice: LeaderSlice, by deadline: Moment) async throws(StoreFailure) {

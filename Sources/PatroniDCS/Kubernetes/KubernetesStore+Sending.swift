@@ -36,11 +36,12 @@ extension KubernetesStore {
             body: body(isNew ? write : makingRoom(write), if: condition),
             expected: isNew ? [.conflict] : [.conflict, .absent], retriesRefusals: write.retriesRefusals)
         if let manager = write.manager { call.query.add("fieldManager", manager) }
+        let since = caches[resource]?.touches ?? 0
         let answer = try await gateway.call(call, by: deadline)
         if answer.refusal == .conflict { return .conflict(wasRepeated: answer.wasRepeated) }
         if answer.refusal == .absent { return .absent }
         let object = try object(answer)
-        take(object, as: resource)
+        confirm(object, as: resource, since: since)
         return .done(object)
     }
 
@@ -51,6 +52,7 @@ extension KubernetesStore {
         var spec = JSONObject()
         if write.place.resource == .leases { (spec, metadata.annotations) = LeaseSpec.split(write.annotations) }
         if condition == .absent { metadata.annotations.removeAll { $0.value == nil } }
+        if names.endpointsWithoutTraffic.contains(write.place) { metadata.annotations.append(Self.protection) }
         var body: JSONObject = ["metadata": metadata.json]
         if !spec.isEmpty { body["spec"] = .object(spec) }
         body["subsets"] = write.subsets

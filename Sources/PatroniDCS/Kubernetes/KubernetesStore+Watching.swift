@@ -18,6 +18,8 @@ struct KubernetesStream: Sendable {
     var heardAt: Moment?
     /// Its server could not be reached, and the stream waits to be started again.
     var isCutOff = false
+    /// The server has requested, with `Retry-After`, that no watch be opened before this time.
+    var notBefore: Moment?
 
     /// How long to wait after so many failures in a row. The waits grow, because a server that refuses watches, or ends each
     /// at once, is busy. `chance`, from 0 to 1, spreads them, so that members don't come back together.
@@ -34,7 +36,7 @@ enum KubernetesEvent: Sendable {
     /// Nothing changed up to here.
     case bookmark(KeyVersion)
     /// The stream can't be used any more.
-    case failed(reason: String)
+    case failed(reason: String, retryAfter: Duration = .zero)
     case garbage
 
     init(_ json: JSON) {
@@ -46,7 +48,10 @@ enum KubernetesEvent: Sendable {
         case "BOOKMARK":
             let version = object["metadata"]?["resourceVersion"]?.string
             self = version.map { .bookmark(KeyVersion($0)) } ?? .garbage
-        case "ERROR": self = .failed(reason: object["message"]?.string ?? "no reason")
+        case "ERROR":
+            self = .failed(
+                reason: object["message"]?.string ?? "no reason",
+                retryAfter: KubernetesAnswer.retryDelay(seconds: object["details"]?["retryAfterSeconds"]?.int))
         default: self = .garbage
         }
     }
@@ -63,17 +68,32 @@ extension KubernetesStore {
         startWatch(resource)
     }
 
+    /// Reloads all caches after resource versions have gone back. A watch that started from a version which the server has
+    /// not reached yet stays open but reports nothing. `current` has just been listed.
+    func resynchronize(except current: KubernetesResource? = nil) {
+        guard !streams.isEmpty else { return }
+        logger.warning(
+            "kubernetes: resource versions have decreased, probably because etcd was restored; reloading all objects")
+        for resource in watched {
+            if resource != current { caches[resource]?.loseHistory() }
+            restartWatch(resource)
+        }
+        news.yield(.missedSome)
+    }
+
     private func startWatch(_ resource: KubernetesResource) {
         let number = (streams[resource]?.number ?? 0) + 1
         let time = time
+        let notBefore = streams[resource]?.notBefore
         let task = Task { [weak self] in
+            if let notBefore { await time.sleep(until: notBefore) }
             var failures = 0
             while !Task.isCancelled {
                 guard let wait = await self?.runStream(resource, number, &failures) else { return }
                 await time.sleep(until: time.now + wait)
             }
         }
-        streams[resource] = KubernetesStream(number: number, task: task)
+        streams[resource] = KubernetesStream(number: number, task: task, notBefore: notBefore)
     }
 
     private func isCurrent(_ resource: KubernetesResource, _ number: Int) -> Bool {
@@ -87,14 +107,17 @@ extension KubernetesStore {
         guard isCurrent(resource, number) else { return nil }
         let began = time.now
         let deadline = began + max(.seconds(1), timings.retryTimeout / 3)
+        // The API server's etcd might have been restored during an outage, and a resumed watch would not report that.
+        let needsList = streams[resource]?.isCutOff == true || caches[resource]?.version == nil
         streams[resource]?.isCutOff = false
         do throws(StoreFailure) {
-            if caches[resource]?.version == nil { try await list(resource, by: deadline) }
+            if needsList { try await list(resource, by: deadline) }
             guard isCurrent(resource, number) else { return nil }
             try await follow(resource, number, from: caches[resource]?.version ?? KeyVersion(0), by: deadline)
             // A server that ends a watch as soon as it has begun is no better than one that refuses it.
             failures = time.now - began < .seconds(1) ? failures + 1 : 0
         } catch {
+            guard isCurrent(resource, number) else { return nil }
             failures += 1
             streams[resource]?.isCutOff = error.kind == .unreachable
             if failures == 1, !Task.isCancelled { logger.debug("watch of \(resource.rawValue): \(error)") }
@@ -102,7 +125,9 @@ extension KubernetesStore {
         guard isCurrent(resource, number) else { return nil }
         streams[resource]?.isOpen = false
         streams[resource]?.heardAt = nil
-        return KubernetesStream.pause(failures: failures, chance: Double(time.now.nanoseconds % 1000) / 1000)
+        let requested = streams[resource]?.notBefore.map { max(.zero, $0 - time.now) } ?? .zero
+        return requested
+            + KubernetesStream.pause(failures: failures, chance: Double(time.now.nanoseconds % 1000) / 1000)
     }
 
     private func follow(
@@ -115,9 +140,14 @@ extension KubernetesStore {
                 ("allowWatchBookmarks", "True")))
         let stream = try await gateway.open(call, headBy: deadline)
         let refusal = KubernetesAnswer(status: stream.status, reason: "a watch was refused")
-        if refusal.refusal == .gone { loseHistory(resource) }
-        if stream.status != 200 { throw refusal.failure }
         guard isCurrent(resource, number) else { return }
+        if stream.status != 200 {
+            let delay = KubernetesAnswer.retryDelay(seconds: stream.header("retry-after").flatMap { Int64($0) })
+            streams[resource]?.notBefore = time.now + delay
+            if refusal.refusal == .gone { loseHistory(resource) }
+            // A proxy reports an API server that is down with 5xx, and so does a server that is behind the requested version.
+            throw stream.status >= 500 ? StoreFailure(.unreachable, refusal.failure.explanation) : refusal.failure
+        }
         streams[resource]?.isOpen = true
         streams[resource]?.heardAt = time.now
         var reader = LineReader()
@@ -147,7 +177,8 @@ extension KubernetesStore {
             caches[resource]?.advance(to: version)
             if caches[resource]?.remove(name, at: version) == true { noteChanges() }
         case .bookmark(let version): caches[resource]?.advance(to: version)
-        case .failed(let reason):
+        case .failed(let reason, let retryAfter):
+            streams[resource]?.notBefore = time.now + retryAfter
             logger.info("kubernetes: the watch of \(resource.rawValue) ended: \(reason)")
             // A list brings the copy up to date, whatever the reason was.
             loseHistory(resource)

@@ -5,6 +5,7 @@ import PatroniCore
 import PatroniHTTP
 import PatroniKeys
 import PatroniPlatform
+import PatroniPorts
 
 extension KubernetesStore {
     // MARK: the plain objects
@@ -151,6 +152,31 @@ extension KubernetesStore {
     }
 
     // MARK: what belongs to no key
+
+    /// When kube-controller-manager starts, it deletes all Endpoints that have neither a Service nor this annotation. The
+    /// leader's Endpoints must not have it, because Kubernetes does not mirror annotated Endpoints into EndpointSlices.
+    static let protection = KubernetesEntry("control-plane.alpha.kubernetes.io/leader", "{}")
+
+    /// Adds ``protection`` to objects that Patroni or an older version created. Every member does this, because the leader
+    /// might be down or run one of those programs. Runs in the background, at most once per ttl.
+    func protectEndpoints() {
+        let exposed = names.endpointsWithoutTraffic.filter { place in
+            cached(place).map { $0.annotations[Self.protection.name] == nil } ?? false
+        }
+        guard !isControl, !exposed.isEmpty, nextProtection.map({ time.now >= $0 }) ?? true else { return }
+        nextProtection = time.now + timings.ttl
+        let deadline = time.now + timings.retryTimeout
+        Task {
+            for place in exposed {
+                do throws(StoreFailure) {
+                    _ = try await send(KubernetesWrite(place: place, annotations: []), if: .always, by: deadline)
+                } catch {
+                    logger.warning(
+                        "could not protect Endpoints \"\(place.name)\" from kube-controller-manager: \(error)")
+                }
+            }
+        }
+    }
 
     /// Kubernetes deletes Endpoints that have no Service (DCS-167).
     func makeConfigurationService(by deadline: Moment) async {

@@ -33,8 +33,8 @@ actor KubernetesStore: ConfigurationStore {
     var olderLeader = ObservedLeader()
     /// The leaders of a Citus cluster's groups, for the store of all groups.
     var groupLeaders: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
-    /// The addresses that our EndpointSlices lead to, as last written; nil: not written since we began to lead.
-    var routed: [String]?
+    /// The addresses in the EndpointSlices, and when they were last written or checked. Nil: not written in this term as leader.
+    var routed: (addresses: [String], at: Moment)?
     var routing: Task<Void, Never>?
     /// Counts the calls of ``forgetRoute()``, so that a write that began before one is not taken for a later one.
     var routeAttempts = 0
@@ -51,6 +51,8 @@ actor KubernetesStore: ConfigurationStore {
     var statusVersion: KeyVersion?
     /// The headless Service that keeps the configuration's Endpoints alive is there, or can't be made (DCS-167).
     var hasConfigurationService = false
+    /// The earliest time at which unprotected Endpoints are annotated again.
+    var nextProtection: Moment?
     var isStripping = false
     var hasWarnedOfPod = false
     var hasToldOfLongHistory = false
@@ -119,6 +121,13 @@ actor KubernetesStore: ConfigurationStore {
     func take(_ object: KubernetesObject, as resource: KubernetesResource) {
         guard caches[resource, default: KubernetesCache()].set(object) else { return }
         noteChanges()
+    }
+
+    /// Stores the response to a read or write that was sent when the cache's `touches` was `since`.
+    func confirm(_ object: KubernetesObject, as resource: KubernetesResource, since: Int) {
+        let isRollback = caches[resource]?.isRollback(object, since: since) == true
+        if caches[resource, default: KubernetesCache()].confirm(object, since: since) { noteChanges() }
+        if isRollback { resynchronize() }
     }
 
     /// The copies have changed: finds out who leads, and publishes what is news.
