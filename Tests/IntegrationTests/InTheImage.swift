@@ -6,6 +6,21 @@ import Testing
 extension IntegrationTests {
     /// Needs root, to become another user.
     @Suite("In the image", .enabled(if: getuid() == 0)) struct InTheImage {
+        /// CRI-O adds the pod's uid to /etc/passwd under a name that is not a role. `nobody` is such a user.
+        @Test func `a uid with another name is named postgres`() async throws {
+            let lab = try await Lab.shared.value
+            let folder = try await Shell.check("mktemp -d \(lab.folder)/image.XXXXXX")
+            let entry = try await Shell.check(
+                """
+                chown nobody \(folder) && cp \(Lab.root)/deploy/image/entrypoint \(folder) && cd \(folder)
+                setpriv --reuid nobody --clear-groups env PATRONI_RUN_DIR=\(folder) PATRONI_CONFIG_FILE=unused \
+                    PATRONI_POSTGRESQL_DATA_DIR=\(folder)/data /bin/sh entrypoint cat passwd
+                """)
+            #expect(entry.hasPrefix("postgres:x:\(try await Shell.check("id -u nobody")):"))
+            let runtime = try await Shell.check("cat \(Lab.root)/deploy/image/install-runtime")
+            #expect(runtime.contains("passwd: extrausers files"))
+        }
+
         @Test func `a shell in the container gets into PostgreSQL without a password`() async throws {
             let lab = try await Lab.shared.value
             let folder = try await Shell.check("mktemp -d \(lab.folder)/image.XXXXXX")
