@@ -42,8 +42,8 @@ leaderObject: ''
 # For what renders without a Kubernetes cluster (Argo CD): true during the first of these two steps, then false again.
 changesOver: false
 # Talk to the API servers themselves instead of the `kubernetes` Service: a dead one costs less time. Needs a right in namespace
-# `default` (rbac.apiServers), and is off without it.
-bypassApiService: false
+# `default` (rbac.apiServers), and is off without it. Empty: false for a new cluster, and unchanged for an existing one.
+bypassApiService: ''
 # Role labels; `master` where clients or Services still select that.
 leaderLabelValue: primary
 standbyLeaderLabelValue: primary

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
+# Rendered by scripts/render-charts from chart d249ac2efe884087
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   backoffLimit: 10
   template:
@@ -74,12 +74,12 @@ spec:
 apiVersion: v1
 kind: Secret
 metadata:
-  name: 'demo-backups'
+  name: 'demo-backups-chart'
   labels:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 stringData:
   chart.conf: |
     [global]
@@ -113,7 +113,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -130,7 +130,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -140,7 +140,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -158,7 +158,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -178,7 +178,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -199,7 +199,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
   type: ClusterIP
   selector:
@@ -220,7 +222,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -247,7 +249,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -296,7 +300,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   replicas: 3
   serviceName: "demo-members"
@@ -545,7 +549,7 @@ spec:
           defaultMode: 0440
           sources:
           - secret:
-              name: 'demo-backups'
+              name: 'demo-backups-chart'
           - secret:
               name: "demo-backups"
   volumeClaimTemplates:

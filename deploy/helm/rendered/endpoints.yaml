@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
+# Rendered by scripts/render-charts from chart d249ac2efe884087
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   backoffLimit: 10
   template:
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -96,7 +96,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -106,7 +106,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -127,7 +127,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -148,7 +148,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 rules:
 - apiGroups: ['']
   resources: [endpoints]
@@ -168,7 +168,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -187,7 +187,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
   annotations:
     # The volumes stay after `helm uninstall`, and these are the passwords of the data on them.
     helm.sh/resource-policy: keep
@@ -207,7 +207,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   type: "ClusterIP"
   ports:
@@ -224,7 +224,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":false}'
 spec:
   type: ClusterIP
   selector:
@@ -245,7 +247,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -271,7 +273,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
 ---
@@ -285,7 +287,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"demo-pods","restapiUser":true,"store":"endpoints","tls":false}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -305,7 +309,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   replicas: 3
   serviceName: "demo-pods"

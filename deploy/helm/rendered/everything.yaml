@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
+# Rendered by scripts/render-charts from chart d249ac2efe884087
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -9,7 +9,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
     prometheus: main
 spec:
   selector:
@@ -37,7 +37,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
     prometheus: main
 spec:
   groups:
@@ -108,7 +108,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
   annotations:
     team: db
 spec:
@@ -131,7 +131,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   maxUnavailable: 2
   selector:
@@ -147,7 +147,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   podSelector:
     matchLabels:
@@ -179,7 +179,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
@@ -200,7 +200,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -220,7 +220,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
   annotations:
     service.beta.kubernetes.io/aws-load-balancer-internal: "true"
 spec:
@@ -239,7 +239,9 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 spec:
   type: ClusterIP
   selector:
@@ -260,7 +262,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -286,7 +288,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
 ---
@@ -300,7 +302,9 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":true,"lock":"store","podsService":"batman-pods","restapiUser":true,"store":"endpoints","tls":true}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -395,7 +399,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   replicas: 5
   serviceName: "batman-pods"
@@ -700,7 +704,7 @@ metadata:
     application: patroni
     cluster-name: "batman"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   secretName: "batman-tls"
   dnsNames:

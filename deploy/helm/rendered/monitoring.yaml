@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
+# Rendered by scripts/render-charts from chart d249ac2efe884087
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   backoffLimit: 10
   template:
@@ -78,7 +78,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
     release: prometheus
 spec:
   selector:
@@ -108,7 +108,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
     release: prometheus
 spec:
   groups:
@@ -185,7 +185,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -202,7 +202,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -212,7 +212,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -230,7 +230,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -250,7 +250,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -271,7 +271,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
   type: ClusterIP
   selector:
@@ -292,7 +294,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -319,7 +321,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -355,7 +359,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   replicas: 3
   serviceName: "demo-members"

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
+# Rendered by scripts/render-charts from chart d249ac2efe884087
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   backoffLimit: 10
   template:
@@ -79,7 +79,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 stringData:
   chart.conf: |
     [global]
@@ -107,7 +107,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -128,7 +128,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -145,7 +145,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -155,7 +155,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -173,7 +173,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -193,7 +193,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -214,7 +214,9 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
   type: ClusterIP
   selector:
@@ -235,7 +237,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -262,7 +264,9 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"no-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -350,7 +354,7 @@ metadata:
     application: patroni
     cluster-name: "no"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   replicas: 3
   serviceName: "no-members"

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
+# Rendered by scripts/render-charts from chart d249ac2efe884087
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
@@ -11,7 +11,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   backoffLimit: 10
   template:
@@ -72,7 +72,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -89,7 +89,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -99,7 +99,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
@@ -117,7 +117,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -136,7 +136,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
   annotations:
     # The volumes stay after `helm uninstall`, and these are the passwords of the data on them.
     helm.sh/resource-policy: keep
@@ -157,7 +157,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   type: "ClusterIP"
   selector:
@@ -178,7 +178,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 spec:
   type: ClusterIP
   selector:
@@ -199,7 +201,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -226,7 +228,9 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
+  annotations:
+    patroni/cluster: '{"bypass":false,"lock":"store","podsService":"demo-members","restapiUser":true,"store":"configmaps","tls":true}'
 type: Opaque
 stringData:
   1-chart.yml: |
@@ -262,7 +266,7 @@ metadata:
     application: patroni
     cluster-name: "demo"
     app.kubernetes.io/managed-by: "Helm"
-    helm.sh/chart: "patroni-3.1.0"
+    helm.sh/chart: "patroni-3.2.0"
 spec:
   replicas: 3
   serviceName: "demo-members"

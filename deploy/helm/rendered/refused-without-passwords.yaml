@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart aa5b61c5ab87712c
+# Rendered by scripts/render-charts from chart d249ac2efe884087
 # Refused: passwords.superuser is empty, and rendering without a Kubernetes cluster (helm template, Argo CD, --dry-run=client) would make a new password each time, with which members can't log in: set existingSecret to the name of a Secret, or passwords.superuser

@@ -8,6 +8,16 @@ beside each one asks whether a backup is due, and makes it where the primary is.
 {{- default (printf "%s.%s" .Release.Namespace (include "patroni.scope" .)) .Values.backups.stanza -}}
 {{- end -}}
 
+{{/*
+The Secret with the chart's pgBackRest settings. It has another name if backups.existingSecret has the usual one, unless that Secret
+belongs to this release: Helm would then delete it, with the user's keys.
+*/}}
+{{- define "patroni.backupSecret" -}}
+{{- $name := print (include "patroni.scope" .) "-backups" -}}
+{{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-name" "" (lookup "v1" "Secret" .Release.Namespace $name | default dict) -}}
+{{- $name }}{{ if and (eq $name .Values.backups.existingSecret) (ne $owner .Release.Name) }}-chart{{ end -}}
+{{- end -}}
+
 {{/* What a member must know, as a file of the Secret SCOPE-settings. */}}
 {{- define "patroni.backupSettings" -}}
 {{- $stanza := include "patroni.stanza" . }}
@@ -51,7 +61,7 @@ beside each one asks whether a backup is due, and makes it where the primary is.
     defaultMode: 0440
     sources:
     - secret:
-        name: '{{ include "patroni.scope" . }}-backups'
+        name: {{ include "patroni.backupSecret" . | squote }}
     {{- with .Values.backups.existingSecret }}
     - secret:
         name: {{ . | quote }}

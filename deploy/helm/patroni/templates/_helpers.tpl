@@ -3,8 +3,10 @@
 {{- $scope := default .Release.Name .Values.scope -}}
 {{- $cut := $scope | trunc 50 | trimSuffix "-" -}}
 {{- /* Up to chart 2.0.0 a longer name was cut, and a cluster that runs goes on with that. */ -}}
-{{- if and (ne $scope $cut) (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $cut)) -}}
+{{- if ne $scope $cut -}}
+{{- if not (or (lookup "apps/v1" "StatefulSet" .Release.Namespace $cut) (lookup "v1" "Service" .Release.Namespace $cut)) -}}
 {{- printf "%s is too long for a cluster's name: set scope to one of at most 50 characters. Up to chart 2.0.0 it was cut: a running cluster goes on as %s" $scope $cut | fail -}}
+{{- end -}}
 {{- end -}}
 {{- $cut -}}
 {{- end -}}
@@ -48,9 +50,8 @@ store, where members would not see each other.
 */}}
 {{- define "patroni.podsService" -}}
 {{- $scope := include "patroni.scope" . -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $scope | default dict -}}
 {{- $new := printf "%s-%s" $scope (eq (include "patroni.store" .) "endpoints" | ternary "pods" "members") -}}
-{{- coalesce .Values.podsService (dig "spec" "serviceName" "" $running) $new -}}
+{{- coalesce .Values.podsService (include "patroni.existing" . | fromJson).podsService $new -}}
 {{- end -}}
 
 {{/* What pods are found by, and what patroni puts on its own objects. */}}
@@ -98,7 +99,7 @@ yes
     fieldRef:
       fieldPath: metadata.namespace
 - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
-  value: {{ .Values.bypassApiService | quote }}
+  value: {{ include "patroni.bypass" . | quote }}
 - name: PATRONI_KUBERNETES_USE_ENDPOINTS
   value: {{ eq (include "patroni.store" .) "endpoints" | quote }}
 {{- $lock := include "patroni.lock" . }}

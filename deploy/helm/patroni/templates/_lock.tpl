@@ -1,28 +1,22 @@
 {{/*
-What the leader's lock is from now on: `store` (an object of the kind that `store` says), `lease`, or `both`, while a running cluster
-changes over. A member that knows only the old lock must never run beside one that knows only the Lease, so what runs already counts
-for more than the values: it is asked of the StatefulSet.
+The leader lock from now on: `store` (an object of the kind that `store` specifies), `lease`, or `both` while a cluster migrates.
+A member that uses only the old lock must never run at the same time as one that uses only the Lease, so the lock of the existing
+cluster takes precedence over the values.
 */}}
 {{- define "patroni.lock" -}}
-{{- $scope := include "patroni.scope" . -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $scope | default dict -}}
-{{- $variables := include "patroni.variables" . | fromYaml -}}
+{{- $existing := include "patroni.existing" . | fromJson -}}
+{{- $lock := $existing.lock | default "" -}}
 {{- $wanted := eq .Values.leaderObject "lease" -}}
 {{- if and $wanted .Values.changesOver -}}
 both
-{{- else if not $running -}}
-{{- /* A rendering without a Kubernetes cluster can't know whether there is a running cluster, and changes nothing by itself. */ -}}
+{{- else if not $lock -}}
+{{- /* Without access to Kubernetes, a cluster might exist although none was found, so the Lease is not a safe default. */ -}}
 {{- $isDeprecated := and (eq (include "patroni.store" .) "endpoints") (semverCompare ">=1.33-0" .Capabilities.KubeVersion.Version) -}}
-{{- $isNew := and $isDeprecated (include "patroni.isOnline" .) (not (lookup "v1" "Endpoints" .Release.Namespace (printf "%s-config" $scope))) -}}
-{{- if or $wanted $isNew }}lease{{ else }}store{{ end -}}
-{{- else if hasKey $variables "PATRONI_KUBERNETES_MIGRATE_LOCK_FROM" -}}
-{{- /* Only when each pod has taken the last change may the old lock go. */ -}}
-{{- $status := $running.status | default dict -}}
-{{- $replicas := int $running.spec.replicas -}}
-{{- $isSeen := eq (int $running.metadata.generation) (int $status.observedGeneration) -}}
-{{- $isDone := and $isSeen (eq $replicas (int $status.updatedReplicas)) (eq $replicas (int $status.readyReplicas)) -}}
-{{- $wanted | ternary ($isDone | ternary "lease" "both") "store" -}}
-{{- else if hasKey $variables "PATRONI_KUBERNETES_LEADER_OBJECT" -}}
+{{- if or $wanted (and $isDeprecated (include "patroni.isOnline" .)) }}lease{{ else }}store{{ end -}}
+{{- else if eq $lock "both" -}}
+{{- /* The old lock is dropped only after every pod has been restarted with both. */ -}}
+{{- $wanted | ternary ($existing.isRolledOut | default false | ternary "lease" "both") "store" -}}
+{{- else if eq $lock "lease" -}}
 lease
 {{- else -}}
 {{- $wanted | ternary "both" "store" -}}

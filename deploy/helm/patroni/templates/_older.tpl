@@ -3,30 +3,19 @@ What is there already counts for more than the defaults: a cluster that an earli
 and stays as it is where a value is empty. What renders without a Kubernetes cluster (Argo CD) knows nothing of it.
 */}}
 
-{{/* The variables of the running pods' containers, by name. */}}
-{{- define "patroni.variables" -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "patroni.scope" .) | default dict -}}
-{{- $variables := dict -}}
-{{- range dig "spec" "template" "spec" "containers" list $running -}}
-{{- range .env -}}{{- $_ := set $variables .name (default "" .value) -}}{{- end -}}
-{{- end -}}
-{{- toYaml $variables -}}
-{{- end -}}
-
-{{/* Where the cluster's state is. Chart 1.0.0 kept it in Endpoints unless it was told otherwise. */}}
+{{/* Where the cluster's state is. Chart 1.0.0 defaulted to Endpoints. */}}
 {{- define "patroni.store" -}}
-{{- $variables := include "patroni.variables" . | fromYaml -}}
-{{- $used := eq (get $variables "PATRONI_KUBERNETES_USE_ENDPOINTS") "true" | ternary "endpoints" "configmaps" -}}
-{{- default $used .Values.store -}}
+{{- coalesce .Values.store (include "patroni.existing" . | fromJson).store "configmaps" -}}
 {{- end -}}
 
-{{/* Where the certificate comes from. Chart 1.0.0 had none: who calls the REST API over plain HTTP goes on to do so. */}}
+{{/* Where the certificate comes from. Chart 1.0.0 had none, and its clients keep using plain HTTP for the REST API. */}}
 {{- define "patroni.tls" -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "patroni.scope" .) | default dict -}}
-{{- $volumes := dig "spec" "template" "spec" "volumes" list $running -}}
-{{- $isPlain := $running -}}
-{{- range $volumes -}}{{- if eq .name "certificates" -}}{{- $isPlain = dict -}}{{- end -}}{{- end -}}
-{{- default ($isPlain | empty | ternary "chart" "none") .Values.tls.from -}}
+{{- default (include "patroni.existing" . | fromJson | dig "tls" true | ternary "chart" "none") .Values.tls.from -}}
+{{- end -}}
+
+{{/* `true` or `false`: whether bypass_api_service is on. Chart 1.0.0 defaulted to true. */}}
+{{- define "patroni.bypass" -}}
+{{- kindIs "bool" .Values.bypassApiService | ternary .Values.bypassApiService (include "patroni.existing" . | fromJson | dig "bypass" false) -}}
 {{- end -}}
 
 {{/*
@@ -34,16 +23,9 @@ Empty: the REST API asks for no password, as in chart 1.0.0, for which an existi
 or nothing runs, a Secret without it is a mistake, and the pods say so.
 */}}
 {{- define "patroni.hasUser" -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "patroni.scope" .) | default dict -}}
 {{- $there := lookup "v1" "Secret" .Release.Namespace (include "patroni.secret" .) | default dict -}}
 {{- $isMissing := and .Values.existingSecret $there (not (hasKey ($there.data | default dict) "restapi-password")) -}}
-{{- $isUsed := empty $running -}}
-{{- range dig "spec" "template" "spec" "containers" list $running -}}
-{{- range .env -}}
-{{- if eq (dig "valueFrom" "secretKeyRef" "key" "" .) "restapi-password" -}}{{- $isUsed = true -}}{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- if or $isUsed (not $isMissing) -}}
+{{- if or (include "patroni.existing" . | fromJson | dig "restapiUser" true) (not $isMissing) -}}
 yes
 {{- end -}}
 {{- end -}}

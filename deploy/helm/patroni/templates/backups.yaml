@@ -16,7 +16,7 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: '{{ include "patroni.scope" $ }}-backups'
+  name: {{ include "patroni.backupSecret" $ | squote }}
   labels: {{- include "patroni.labels" $ | nindent 4 }}
 stringData:
   chart.conf: |

@@ -61,7 +61,7 @@ subjects:
 - kind: ServiceAccount
   name: {{ $account | quote }}
   namespace: {{ .Release.Namespace | quote }}
-{{- if and .Values.bypassApiService .Values.rbac.apiServers }}
+{{- if and (eq (include "patroni.bypass" .) "true") .Values.rbac.apiServers }}
 {{- $there := printf "%s.%s.%s.api-servers" .Release.Namespace $account $name }}
 ---
 # Where the API servers are stands in namespace default. Without this right the bypass is switched off by itself.

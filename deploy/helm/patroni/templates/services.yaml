@@ -28,6 +28,7 @@ kind: Service
 metadata:
   name: '{{ $scope }}-repl'
   labels: {{- include "patroni.labels" . | nindent 4 }}
+  annotations: {{- include "patroni.settingsAnnotation" . | nindent 4 }}
 spec:
   type: ClusterIP
   selector:

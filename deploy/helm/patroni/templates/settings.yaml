@@ -6,6 +6,7 @@ kind: Secret
 metadata:
   name: '{{ $scope }}-settings'
   labels: {{- include "patroni.labels" . | nindent 4 }}
+  annotations: {{- include "patroni.settingsAnnotation" . | nindent 4 }}
 type: Opaque
 stringData:
   1-chart.yml: |

@@ -4,9 +4,8 @@
 {{- $tls := ne (include "patroni.tls" .) "none" }}
 {{- $scheme := $tls | ternary "HTTPS" "HTTP" }}
 {{- $image := printf "%s:%s" .Values.image.repository .Values.image.tag }}
-{{- $variables := include "patroni.variables" . | fromYaml }}
-{{- $endpoints := eq (include "patroni.store" .) "endpoints" | toString }}
-{{- if ne $endpoints (get $variables "PATRONI_KUBERNETES_USE_ENDPOINTS" | default $endpoints) }}
+{{- $existing := include "patroni.existing" . | fromJson }}
+{{- if and $existing.store (ne ($existing.store | default "") (include "patroni.store" .)) }}
 {{- fail "this cluster keeps its state elsewhere than `store` says, and members on both sides would not see each other: leave store out, and it stays where it is" }}
 {{- end }}
 apiVersion: apps/v1
