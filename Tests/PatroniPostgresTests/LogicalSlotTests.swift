@@ -1,7 +1,6 @@
 // Permanent logical slots with real servers: made on the primary, copied to a standby, moved on there.
 // Facts: HA-271, HA-273.
 
-import Glibc
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
@@ -46,7 +45,7 @@ import Testing
             #expect(horizon != nil && horizons == ["l": horizon])
             try await two.stop()
             try copy.write(dataDirectory: two.server.files.data)
-            giveToServer(two, ["pg_replslot/l", "pg_replslot/l/state"])
+            two.takeOwnership(of: ["pg_replslot/l", "pg_replslot/l/state"])
             try await two.startFollowing(one)
             #expect(try await self.position(two) == position)
             let round = try await keep(wanted, two)
@@ -70,22 +69,15 @@ import Testing
         let superuser = member.superuser
         let connection = try await SQLConnection.open(superuser, by: soon())
         let round = try await SlotKeeper.keep(
-            wanted, ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true, connection, by: soon()
-        ) { database throws(SQLError) in
-            var there = superuser
-            there["dbname"] = database
-            return try await SQLConnection.open(there, by: soon())
-        }
+            wanted, ignored: IgnoredSlots(Cluster()), isPaused: false, mayCleanHorizons: true, connection, by: soon(),
+            open: { database throws(SQLError) in
+                var there = superuser
+                there["dbname"] = database
+                return try await SQLConnection.open(there, by: soon())
+            })
         await connection.close()
         #expect(round.failures == [])
         return round
-    }
-
-    /// The server may run as somebody else than this test does.
-    private func giveToServer(_ member: TestMember, _ paths: [String]) {
-        var owner = stat()
-        stat(member.server.files.data, &owner)
-        for path in paths { chown("\(member.server.files.data)/\(path)", owner.st_uid, owner.st_gid) }
     }
 
     private func position(_ member: TestMember) async throws -> LSN {

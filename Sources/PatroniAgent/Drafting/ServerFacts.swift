@@ -46,7 +46,7 @@ struct ServerFacts: Sendable {
             guard let facts = try await connection.query(question, by: deadline).first else {
                 throw .connectionLost("no answer about the server")
             }
-            let settings = try await connection.query(made, by: deadline)
+            let settings = try await connection.queryConfigured(made, by: deadline)
             server = ServerFacts(
                 version: await connection.serverVersion, facts: facts,
                 settings: settings.compactMap { row in row["name"].flatMap { name in row["value"].map { (name, $0) } }

@@ -37,6 +37,8 @@ struct QueryCommand: ControlCommand {
         if role != nil, member != nil { throw .failed("--role and --member are mutually exclusive options") }
         let statements = try await statements()
         var login = [(name: "fallback_application_name", value: "Patroni ctl"), ("connect_timeout", "5")]
+        // Results are decoded as UTF-8.
+        login.append(("client_encoding", "UTF8"))
         login += try await session.databaseLogin(username, dbname, asksPassword: password)
         let view = try await session.cluster(try session.scope(clusterName), group.number)
         while true {
@@ -84,7 +86,8 @@ struct QueryCommand: ControlCommand {
                 do throws(LoadedLibpq.Failure) {
                     let connection = try LoadedLibpq(place + login)
                     defer { connection.close() }
-                    if member == nil, try !role.suits(connection) { continue }
+                    let isStandby = try connection.prepareSession()
+                    if member == nil, !role.suits(isStandby: isStandby) { continue }
                     return (.rows(try connection.run(statements)), complaints)
                 } catch {
                     switch error {
@@ -129,9 +132,19 @@ struct QueryCommand: ControlCommand {
 
 extension RoleChoice {
     /// The store's role may be out of date, so the server is asked. The leader is taken as the store names it.
-    fileprivate func suits(_ connection: LoadedLibpq) throws(LoadedLibpq.Failure) -> Bool {
-        if self == .any || self == .leader { return true }
-        let isStandby = try connection.run("SELECT pg_catalog.pg_is_in_recovery()").rows.first == [.bool(true)]
-        return isStandby == (self != .primary)
+    fileprivate func suits(isStandby: Bool) -> Bool {
+        self == .any || self == .leader || isStandby == (self != .primary)
+    }
+}
+
+extension LoadedLibpq {
+    /// Returns whether the server is a standby. The user's statements keep the configured session parameters, except
+    /// that a standby, which rejects serializable transactions, uses repeatable read.
+    fileprivate func prepareSession() throws(Failure) -> Bool {
+        let isSerializable = try run("SHOW default_transaction_isolation").rows.first == [.string("serializable")]
+        if isSerializable { _ = try run("SET default_transaction_isolation = 'repeatable read'") }
+        let isStandby = try run("SELECT pg_catalog.pg_is_in_recovery()").rows.first == [.bool(true)]
+        if isSerializable, !isStandby { _ = try run("RESET default_transaction_isolation") }
+        return isStandby
     }
 }

@@ -15,6 +15,8 @@ package actor SQLConnection {
     private nonisolated let wakeUp: WakeUp
     private var handle: LibpqHandle?
     private var prepared: Set<PreparedStatement> = []
+    /// Nil on a replication connection, which accepts no SQL.
+    private var session: SessionParameters?
 
     /// As `server_version_num`, e.g. 150018; known while connected.
     package private(set) var serverVersion = 0
@@ -75,11 +77,23 @@ package actor SQLConnection {
     package nonisolated func query(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
+        try await cancellable { connection throws(SQLError) in try connection.run(sql, parameters, deadline) }
+    }
+
+    /// Runs a query that reads settings. It sees their configured values instead of the ``SessionParameters``.
+    package nonisolated func queryConfigured(
+        _ sql: String, _ parameters: [String?] = [], by deadline: Moment
+    ) async throws(SQLError) -> [SQLRow] {
         try await cancellable { connection throws(SQLError) in
-            try connection.exchange(sql, deadline) { pg in
-                Self.withTexts(parameters) { values in
-                    PQsendQueryParams(pg, sql, Int32(parameters.count), nil, values, nil, nil, 0)
-                }
+            do throws(SQLError) {
+                try connection.run(script: connection.session?.beginWithDefaults ?? "BEGIN", deadline)
+                let rows = try connection.run(sql, parameters, deadline)
+                try connection.run(script: "ROLLBACK", deadline)
+                return rows
+            } catch {
+                // The next user of the connection must not inherit the transaction.
+                connection.close()
+                throw error
             }
         }
     }
@@ -101,9 +115,7 @@ package actor SQLConnection {
     /// Runs a script of one or more statements, or a replication command; the rows of the last one are returned.
     @discardableResult
     package nonisolated func execute(_ script: String, by deadline: Moment) async throws(SQLError) -> [SQLRow] {
-        try await cancellable { connection throws(SQLError) in
-            try connection.exchange(script, deadline) { pg in PQsendQuery(pg, script) }
-        }
+        try await cancellable { connection throws(SQLError) in try connection.run(script: script, deadline) }
     }
 
     /// Runs a command that begins a stream, and takes no more of it than its beginning: throws what the server says
@@ -116,14 +128,28 @@ package actor SQLConnection {
 
     private nonisolated func connect(_ parameters: ConnectionString, by deadline: Moment) async throws(SQLError) {
         try await cancellable { connection throws(SQLError) in
-            try connection.startConnecting(parameters, by: deadline)
-            // Our statements have deadlines of their own. Older servers refuse the name, replication connections refuse SQL.
-            guard connection.serverVersion >= 170_000, parameters["replication"] == nil else { return }
-            _ = try connection.exchange(Self.withoutTimeout, deadline) { pg in PQsendQuery(pg, Self.withoutTimeout) }
+            try connection.startConnecting(parameters.acceptingReadOnlyDefault(), by: deadline)
+            if parameters["replication"] == nil { try connection.configureSession(parameters, deadline) }
         }
     }
 
-    private static let withoutTimeout = "SET transaction_timeout = 0"
+    private func configureSession(_ parameters: ConnectionString, _ deadline: Moment) throws(SQLError) {
+        let encoding = PQparameterStatus(handle?.pg, "server_encoding").map { String(cString: $0) }
+        let session = SessionParameters(version: serverVersion, encoding: encoding, options: parameters["options"])
+        self.session = session
+        try run(script: session.script, deadline)
+    }
+
+    private func run(_ sql: String, _ parameters: [String?], _ deadline: Moment) throws(SQLError) -> [SQLRow] {
+        try exchange(sql, deadline) { pg in
+            Self.withTexts(parameters) { PQsendQueryParams(pg, sql, Int32(parameters.count), nil, $0, nil, nil, 0) }
+        }
+    }
+
+    @discardableResult
+    private func run(script: String, _ deadline: Moment) throws(SQLError) -> [SQLRow] {
+        try exchange(script, deadline) { pg in PQsendQuery(pg, script) }
+    }
 
     private func prepare(_ statement: PreparedStatement, _ deadline: Moment) throws(SQLError) {
         if prepared.contains(statement) { return }

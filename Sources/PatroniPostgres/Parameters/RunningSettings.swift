@@ -8,7 +8,7 @@ enum RunningSettings {
     static func read(
         _ names: [String], _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> [RunningParameter] {
-        let rows = try await connection.query(
+        let rows = try await connection.queryConfigured(
             """
             SELECT name, setting, unit, vartype, context, sourcefile FROM pg_catalog.pg_settings
             WHERE pg_catalog.lower(name) = ANY($1::text[])
@@ -45,7 +45,7 @@ enum RunningSettings {
     static func current(
         _ server: LocalServer, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> Parameters {
-        let rows = try await connection.query(
+        let rows = try await connection.queryConfigured(
             """
             SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings
             WHERE source IN ('command line', 'environment variable') OR sourcefile = $1

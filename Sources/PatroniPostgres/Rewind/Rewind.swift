@@ -232,9 +232,9 @@ struct Rewind: Sendable {
         do throws(FileError) {
             environment = try await ServerConfiguration(server).passfileEnvironment(for: connection)
         } catch { return .failed(error.description, isFinal: false) }
-        environment["PGOPTIONS"] = "-c statement_timeout=0"
+        environment["PGOPTIONS"] = SessionParameters(version: server.version).options
         let text = connection.withoutPassword().text(version: server.version)
-        logger.info("running pg_rewind from \(text)")
+        logger.info("running pg_rewind from \(Redaction.text(text))")
         // Without this command pg_rewind may fail for good, so a busy machine gets its time to tell.
         let restore = await values.value("restore_command", by: time.now + .seconds(60)) ?? ""
         let failure: String

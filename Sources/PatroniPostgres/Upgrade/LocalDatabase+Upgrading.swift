@@ -105,11 +105,13 @@ extension LocalDatabase {
         for (option, name) in [("--host", "host"), ("--port", "port"), ("--username", "user")] {
             if let value = login[name] { arguments.append("\(option)=\(value)") }
         }
-        if await programs.majorVersion(by: deadline) ?? 0 >= 18 { arguments.append("--missing-stats-only") }
+        let version = await programs.majorVersion(by: deadline) ?? 0
+        if version >= 18 { arguments.append("--missing-stats-only") }
+        var environment = ["PGOPTIONS": SessionParameters(version: version * 10000).options]
+        environment["PGPASSWORD"] = login["password"]
         do throws(ProgramError) {
             let result = try await programs.run(
-                programs.path(UpgradeProgram.vacuum), arguments,
-                environment: login["password"].map { ["PGPASSWORD": $0] } ?? [:], by: deadline)
+                programs.path(UpgradeProgram.vacuum), arguments, environment: environment, by: deadline)
             if !result.isSuccess { throw ProgramError.notStarted(executable: "vacuumdb", reason: result.complaint) }
         } catch { throw JobFailure(error.description) }
     }

@@ -77,7 +77,7 @@ extension LocalDatabase {
              current_setting('shared_preload_libraries') AS preloaded
             """, by: deadline
         ).first
-        let settings = try await connection.query(
+        let settings = try await connection.queryConfigured(
             """
             SELECT name, boot_val, source NOT IN ('default', 'override', 'client', 'session') AS is_set
              FROM pg_settings WHERE context <> 'internal'

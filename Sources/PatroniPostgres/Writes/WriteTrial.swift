@@ -19,7 +19,7 @@ struct WriteTrial: Sendable {
         let at = time.wallTime
         do throws(SQLError) {
             let connection = try await open(by: deadline)
-            let row = try await connection.query(Self.question, by: limit(deadline)).first
+            let row = try await connection.queryConfigured(Self.question, by: limit(deadline)).first
             guard let row, !row.bool("in_recovery") else {
                 await connection.close()
                 return nil

@@ -1,0 +1,49 @@
+// The session parameters that the agent's statements depend on, whatever the server, database or role configures.
+
+/// Values for one session. They are applied with `SET` after connecting, because the valid names depend on the server
+/// version and because `SET LOCAL … TO DEFAULT` can then still reveal the configured values.
+struct SessionParameters: Sendable {
+    private var values: [(name: String, value: String)] = [
+        // A standby rejects every query at the serializable level.
+        ("default_transaction_isolation", "read committed"),
+        ("default_transaction_read_only", "off"),
+        // Every statement has a client-side deadline, and connections are kept between HA loop cycles.
+        ("lock_timeout", "0"), ("idle_in_transaction_session_timeout", "0"), ("exit_on_error", "off"), ("jit", "off"),
+        // Results are parsed as text.
+        ("DateStyle", "ISO"), ("IntervalStyle", "postgres"), ("bytea_output", "hex"), ("extra_float_digits", "1"),
+        ("standard_conforming_strings", "on"),
+    ]
+
+    /// - Parameters:
+    ///   - version: The server's `server_version_num`.
+    ///   - encoding: The server's encoding, so that text is not converted.
+    ///   - options: The connection's `options`. A `statement_timeout` in them is kept.
+    init(version: Int, encoding: String? = nil, options: String? = nil) {
+        if options?.contains("statement_timeout") != true { values.append(("statement_timeout", "0")) }
+        if let encoding { values.append(("client_encoding", encoding)) }
+        if version >= 140_000 { values.append(("idle_session_timeout", "0")) }
+        if version >= 170_000 { values.append(("transaction_timeout", "0")) }
+    }
+
+    /// Takes no snapshot, so a standby accepts it at any isolation level.
+    var script: String { values.map { "SET \($0.name) = '\($0.value)';" }.joined() }
+
+    /// Begins a transaction in which the parameters have their configured values.
+    var beginWithDefaults: String { "BEGIN;" + values.map { "SET LOCAL \($0.name) TO DEFAULT;" }.joined() }
+
+    /// `PGOPTIONS` for PostgreSQL's client programs.
+    var options: String {
+        values.map { "-c \($0.name)=\($0.value.replacing(" ", with: "\\ "))" }.joined(separator: " ")
+    }
+}
+
+extension ConnectionString {
+    /// libpq evaluates `target_session_attrs=read-write` before any `SET` can run, and rejects a primary that has
+    /// `default_transaction_read_only` on.
+    func acceptingReadOnlyDefault() -> ConnectionString {
+        guard self["target_session_attrs"] == "read-write" else { return self }
+        var copy = self
+        copy["options"] = (self["options"].map { $0 + " " } ?? "") + "-c default_transaction_read_only=off"
+        return copy
+    }
+}

@@ -1,0 +1,60 @@
+// A test member's server under the agent's own `LocalDatabase`, with its log.
+
+import Glibc
+import Logging
+import PatroniConfiguration
+import PatroniCore
+import Synchronization
+
+@testable import PatroniPostgres
+
+/// Collects warnings and errors.
+final class RecordedWarnings: Sendable {
+    private let recorded = Mutex<[String]>([])
+
+    var logger: Logger { Logger(label: "test") { _ in Handler(warnings: self) } }
+
+    func containing(_ text: String) -> [String] { recorded.withLock { $0.filter { $0.contains(text) } } }
+
+    private struct Handler: LogHandler {
+        let warnings: RecordedWarnings
+        var metadata: Logger.Metadata = [:]
+        var logLevel = Logger.Level.warning
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) { warnings.recorded.withLock { $0.append(event.message.description) } }
+    }
+}
+
+extension TestMember {
+    /// Gives files in the data directory to the server's user, which might differ from the test's.
+    func takeOwnership(of paths: [String]) {
+        var owner = stat()
+        stat(server.files.data, &owner)
+        for path in paths { chown("\(server.files.data)/\(path)", owner.st_uid, owner.st_gid) }
+    }
+
+    func database(logger: Logger = testLogger) async throws -> LocalDatabase {
+        var configuration = try AgentConfiguration(local: [
+            "scope": .string(server.scope), "name": .string(server.name.text), "restapi": ["listen": "127.0.0.1:1"],
+            "embedded": ["path": .string(directory + "/store")],
+            "postgresql": [
+                "listen": "127.0.0.1:1", "data_dir": .string(server.files.data),
+                "authentication": ["replication": ["username": "replicator"]],
+            ],
+        ])
+        configuration.postgres = server.settings
+        let database = LocalDatabase(configuration, cluster: ClusterSettings(), time: time, logger: logger)
+        await database.replacePrograms(programs)
+        await database.findPostmaster(by: soon())
+        return database
+    }
+}
+
+extension LocalDatabase {
+    fileprivate func replacePrograms(_ programs: PostgresPrograms) { self.programs = programs }
+}

@@ -1,0 +1,47 @@
+// The agent's sessions work under unusual server defaults, and still report those defaults.
+
+import PatroniConfiguration
+import PatroniCore
+import PatroniPorts
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+@Suite(.fewAtATime) struct SessionParameterTests {
+    private static let defaults = [
+        "default_transaction_isolation": "serializable", "default_transaction_read_only": "on",
+        "DateStyle": "German, DMY", "bytea_output": "escape", "client_encoding": "LATIN1",
+    ]
+
+    private static func configure(_ settings: inout PostgresSettings) {
+        for (name, value) in defaults { settings.parameters[name] = .string(value) }
+    }
+
+    @Test func `bootstrap, status and queries to the leader do not depend on server defaults`() async throws {
+        let (one, two) = (try TestMember("one", Self.configure), try TestMember("two", Self.configure))
+        try await withMembers(one, two) {
+            try await one.bootstrap()
+            try await one.value("CREATE ROLE plain; ALTER DATABASE postgres SET role = plain")
+            let leader = two.server.connection(toLeader: ServerAddress(one.endpoint), as: two.server.rewindUser)
+            let row = try await SQLConnection.ask(
+                leader, "SELECT 'ü'::bytea, length('ü'), date '2020-02-01'", by: soon(), time: time
+            ).first
+            #expect((0...2).map { row?[$0] } == ["\\xc3bc", "1", "2020-02-01"])
+
+            try await two.clone(from: one)
+            try await two.startFollowing(one)
+            let standby = try await two.database()
+            try await eventually("the standby to report that it is streaming") {
+                await standby.look(leaderTimeline: nil, by: soon()).status.running?.isStreaming == true
+            }
+
+            let connection = try await standby.workConnection(by: soon())
+            let rows = try await RunningSettings.read(Array(Self.defaults.keys), connection, by: soon())
+            #expect(Dictionary(uniqueKeysWithValues: rows.map { ($0.name, $0.setting) }) == Self.defaults)
+            #expect(try await connection.query("SELECT current_user", by: soon()).first?[0] == "admin")
+            let report = await WriteTrial(settings: one.server.settings).report(by: soon())
+            #expect(report?.outcome == .readOnly("default_transaction_read_only"))
+        }
+    }
+}
