@@ -80,9 +80,9 @@ extension KubernetesSettings {
         bypassesService = reader.flag("kubernetes.bypass_api_service")
         authorities = text("cacert")
         for code in reader.list("kubernetes.retriable_http_codes") ?? [] {
-            guard let number = Int(code), (400...599).contains(number) else {
+            guard let number = Int(code) else {
                 throw ConfigurationError(
-                    "kubernetes.retriable_http_codes: '\(code)' is not allowed, expected numbers from 400 to 599")
+                    "kubernetes.retriable_http_codes: '\(code)' is not allowed, expected whole numbers")
             }
             retriableStatuses.insert(number)
         }

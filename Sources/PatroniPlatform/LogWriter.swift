@@ -144,7 +144,10 @@ private final class LogSink {
         if target.fileCount == 0 {
             unlink(path)
         } else {
-            for number in stride(from: target.fileCount - 1, to: 0, by: -1) {
+            // The work depends on the files that exist, not on the configured number.
+            var free = 1
+            while free < target.fileCount, access("\(path).\(free)", F_OK) == 0 { free += 1 }
+            for number in stride(from: free - 1, to: 0, by: -1) {
                 rename("\(path).\(number)", "\(path).\(number + 1)")
             }
             rename(path, "\(path).1")

@@ -118,8 +118,7 @@ func problems(_ patch: String) throws -> [String] {
         ),
         ("restapi: [1]", "restapi: [1] is not allowed, expected names with values"),
         (
-            "restapi: {request_queue_size: 5000}",
-            "restapi.request_queue_size: 5000 is not allowed, expected a whole number from 0 to 4096"
+            "log: {mode: 644}", "log.mode: 644 is not allowed, expected a whole number from 0 to 511"
         ),
         ("postgresql: {pg_hba: 'host all'}", "postgresql.pg_hba: 'host all' is not allowed, expected a list of texts"),
         (

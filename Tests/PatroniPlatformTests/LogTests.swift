@@ -61,8 +61,15 @@ import Testing
         }
     }
 
+    @Test func `passwords in messages are masked`() throws {
+        let files = try files(lines: 1, text: #"from sslpassword=o\'pen port"#) { _ in }
+        #expect(files == ["patroni.log": "from sslpassword=*** port 0\n"])
+    }
+
     /// Logs `lines` lines into a fresh directory and returns its files.
-    private func files(lines: Int, _ change: (inout LogOptions) -> Void) throws -> [String: String] {
+    private func files(lines: Int, text: String = "line", _ change: (inout LogOptions) -> Void) throws -> [String:
+        String]
+    {
         var template = Array("/tmp/patroni-log-XXXXXX".utf8CString)
         let directory = String(cString: try #require(mkdtemp(&template)))
         var options = LogOptions()
@@ -73,7 +80,7 @@ import Testing
         var logger = Logger(label: "x", factory: { _ in handler })
         logger.logLevel = .info
         for number in 0..<lines {
-            logger.info("line \(number)")
+            logger.info("\(text) \(number)")
             if number % 50 == 49 { writer.flush(by: SystemTime().now + .seconds(100)) }
         }
         writer.flush(by: SystemTime().now + .seconds(100))
@@ -104,6 +111,13 @@ import Testing
         #expect(files.keys.sorted() == ["patroni.log", "patroni.log.1", "patroni.log.2"])
         #expect(files.values.allSatisfy { $0.utf8.count < 500 })
         #expect(files["patroni.log"]?.hasSuffix("line 299\n") == true)
+    }
+
+    @Test func `rotation keeps every line if the number of files is unlimited`() throws {
+        let files = try files(lines: 300) { ($0.fileSize, $0.fileCount) = (500, .max) }
+        let oldestFirst = files.sorted { $0.key > $1.key }.map(\.value)
+        #expect(files.count > 3)
+        #expect(oldestFirst.joined() == (0..<300).map { "line \($0)\n" }.joined())
     }
 
     /// A pipe in the place of the file: whoever opens it waits for a reader.

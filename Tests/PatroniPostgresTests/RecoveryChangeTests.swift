@@ -44,6 +44,24 @@ import Testing
         #expect(change(to: leader, from: running(leader)) == .none)
     }
 
+    @Test func `sslpassword is compared with the setting and is never part of a reason`() {
+        var wanted = wanted(leader)
+        wanted.upstream?["sslpassword"] = "first"
+        var running = running(leader)
+        var conninfo = ""
+        for index in running.parameters.indices where running.parameters[index].name == "primary_conninfo" {
+            conninfo = running.parameters[index].setting
+            running.parameters[index].setting += " sslpassword=first"
+        }
+        running.receiver = .init(
+            conninfo: conninfo + " sslpassword=********", slotName: wanted.parameters["primary_slot_name"])
+        #expect(RecoveryConfiguration.change(to: wanted, from: running, server, isFirstLook: false) == .none)
+        wanted.upstream?["sslpassword"] = "second"
+        #expect(
+            RecoveryConfiguration.change(to: wanted, from: running, server, isFirstLook: false)
+                == .reload(because: ["primary_conninfo: another sslpassword"]))
+    }
+
     @Test func `a new upstream needs a reload`() {
         let other = Endpoint(host: "10.0.0.3", port: 5433, database: "postgres")
         #expect(

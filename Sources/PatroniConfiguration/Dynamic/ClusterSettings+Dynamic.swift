@@ -39,9 +39,11 @@ package struct DynamicSettings: Sendable, Hashable {
     }
 
     private mutating func readTimings(_ reader: TreeReader) {
-        var loopWait = raised(reader, "loop_wait", to: 1)
-        var retryTimeout = raised(reader, "retry_timeout", to: 3)
-        let ttl = raised(reader, "ttl", to: 20)
+        // 68 years: the limit only prevents overflow.
+        let limit = Int(Int32.max)
+        var loopWait = min(limit, raised(reader, "loop_wait", to: 1))
+        var retryTimeout = min(limit, raised(reader, "retry_timeout", to: 3))
+        let ttl = min(limit, raised(reader, "ttl", to: 20))
         if 1 + 2 * retryTimeout > ttl {
             let corrected = (ttl - 1) / 2
             warnings.append(

@@ -174,6 +174,8 @@ extension LogSettings {
         options.fileSize = reader.whole("log.file_size") ?? options.fileSize
         options.fileCount = reader.whole("log.file_num") ?? options.fileCount
         options.maximumQueueSize = reader.whole("log.max_queue_size") ?? options.maximumQueueSize
+        if options.fileSize <= 0 || options.fileCount < 0 { options.fileSize = .max }
+        if options.maximumQueueSize <= 0 { options.maximumQueueSize = .max }
         options.mode = reader.whole("log.mode")
         for (name, value) in reader.table("log.loggers").pairs {
             options.loggers[name] = Self.canonical(value.pythonText)

@@ -35,7 +35,7 @@ extension Schema {
         Setting(
             "log.level", .choice(logLevels), default: "INFO", env: "LOG_LEVEL", "LOGLEVEL", help: "What is logged."),
         Setting(
-            "log.traceback_level", .choice(["DEBUG", "ERROR"]), default: "ERROR", env: "LOG_TRACEBACK_LEVEL",
+            "log.traceback_level", .text, default: "ERROR", env: "LOG_TRACEBACK_LEVEL",
             help: "Accepted for compatibility: there are no tracebacks here."),
         Setting(
             "log.format", .textOrList, default: "%(asctime)s %(levelname)s: %(message)s", env: "LOG_FORMAT",
@@ -47,17 +47,17 @@ extension Schema {
         Setting(
             "log.static_fields", .table, env: "LOG_STATIC_FIELDS", help: "Fields added to every line of the json type."),
         Setting(
-            "log.max_queue_size", .whole(1...1_000_000), default: 1000, env: "LOG_MAX_QUEUE_SIZE",
-            help: "How many lines may wait to be written."),
+            "log.max_queue_size", .whole(.min ... .max), default: 1000, env: "LOG_MAX_QUEUE_SIZE",
+            help: "How many lines may wait to be written; 0 or less: no limit."),
         Setting(
             "log.dir", .text, env: "LOG_DIR", help: "Folder of patroni.log; without it lines go to standard error."),
         Setting("log.mode", .whole(0...511), env: "LOG_MODE", help: "Permissions of the log file."),
         Setting(
-            "log.file_size", .whole(1...Int64.max, unit: "B"), default: 25_000_000, env: "LOG_FILE_SIZE",
-            help: "How large patroni.log gets before the next one begins."),
+            "log.file_size", .whole(.min ... .max, unit: "B"), default: 25_000_000, env: "LOG_FILE_SIZE",
+            help: "How large patroni.log gets before the next one begins; 0 or less: no rotation."),
         Setting(
-            "log.file_num", .whole(0...10_000), default: 4, env: "LOG_FILE_NUM",
-            help: "How many old log files are kept."),
+            "log.file_num", .whole(.min ... .max), default: 4, env: "LOG_FILE_NUM",
+            help: "How many old log files are kept; less than 0: no rotation."),
         Setting("log.loggers", .table, env: "LOG_LOGGERS", help: "Levels of single loggers."),
         Setting(
             "log.deduplicate_heartbeat_logs", .flag, default: false, env: "LOG_DEDUPLICATE_HEARTBEAT_LOGS",
@@ -78,7 +78,7 @@ extension Schema {
             "watchdog.device", .text, default: "/dev/watchdog", env: "WATCHDOG_DEVICE",
             help: "The device; this user must be allowed to write to it."),
         Setting(
-            "watchdog.safety_margin", .whole(-1...Int64(Int32.max), unit: "s"), default: 5,
+            "watchdog.safety_margin", .whole(-1...Int64.max, unit: "s"), default: 5,
             env: "WATCHDOG_SAFETY_MARGIN",
             help: "The device's timeout is ttl less so many seconds; -1: half of ttl."),
         Setting(
@@ -135,7 +135,7 @@ extension Schema {
             "restapi.https_extra_headers", .table, env: "RESTAPI_HTTPS_EXTRA_HEADERS",
             help: "Headers of every answer over TLS; they win over http_extra_headers."),
         Setting(
-            "restapi.request_queue_size", .whole(0...4096), .restart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
+            "restapi.request_queue_size", .whole(0...Int64.max), .restart, env: "RESTAPI_REQUEST_QUEUE_SIZE",
             help: "How many connections may wait to be accepted; default: as many as the system allows."),
         Setting(
             "restapi.thread_pool_size", .anything, .restart,

@@ -48,7 +48,7 @@ extension Schema {
                 "exhibitor.port", .whole(1...65535), .restart, env: "EXHIBITOR_PORT",
                 help: "The port of its REST API."),
             Setting(
-                "exhibitor.poll_interval", .whole(1...Int64(Int32.max), unit: "s"), default: 300, .restart,
+                "exhibitor.poll_interval", .whole(1...Int64.max, unit: "s"), default: 300, .restart,
                 help: "How often it is asked for ZooKeeper's servers."),
         ] + zookeeper("zookeeper", "ZOOKEEPER") + zookeeper("exhibitor", "EXHIBITOR")
 
@@ -128,19 +128,19 @@ extension Schema {
         Setting(path, kind, default: fallback, in: .dynamic, .nextTurn, help: help)
     }
 
-    private static let anySeconds = Int64(0)...Int64(Int32.max)
+    private static let anySeconds = Int64(0)...Int64.max
 
     static let cluster: [Setting] = [
-        seconds("ttl", 20...Int64(Int32.max), 30, "How long the leader key lives without renewal."),
-        seconds("loop_wait", 1...Int64(Int32.max), 10, "The longest pause between two turns."),
-        seconds("retry_timeout", 3...Int64(Int32.max), 10, "How long the store or PostgreSQL may take to answer."),
+        seconds("ttl", 20...Int64.max, 30, "How long the leader key lives without renewal."),
+        seconds("loop_wait", 1...Int64.max, 10, "The longest pause between two turns."),
+        seconds("retry_timeout", 3...Int64.max, 10, "How long the store or PostgreSQL may take to answer."),
         dynamic(
             "maximum_lag_on_failover", .whole(0...Int64.max, unit: "B"), 1_048_576,
             "A member further behind does not take over, in bytes."),
         dynamic(
             "maximum_lag_on_syncnode", .whole(-1...Int64.max, unit: "B"), -1,
             "A standby further behind is not synchronous."),
-        dynamic("max_timelines_history", .whole(0...Int64(Int32.max)), 0, "Rows of history kept; 0: all."),
+        dynamic("max_timelines_history", .whole(0...Int64.max), 0, "Rows of history kept; 0: all."),
         dynamic(
             "check_timeline", .flag, false,
             "A member on an older or unknown timeline is no candidate for a switchover either; on its own one on an older timeline never takes over."
@@ -151,7 +151,7 @@ extension Schema {
             "synchronous_mode", .choice(["off", "on", "quorum", "false", "true", "no", "yes", "0", "1"]), false,
             "Whether commits wait for standbys: off, on or quorum."),
         dynamic("synchronous_mode_strict", .flag, false, "Commits wait even when no standby is there."),
-        dynamic("synchronous_node_count", .whole(0...1000), 1, "How many standbys a commit waits for."),
+        dynamic("synchronous_node_count", .whole(0...Int64.max), 1, "How many standbys a commit waits for."),
         dynamic(
             "sealed_failover", .choice(["off", "on", "always", "false", "true", "no", "yes", "0", "1"]), true,
             "Standbys take over from a silent primary within seconds, whatever the ttl is. on: where commits wait for them; always: also where they don't."

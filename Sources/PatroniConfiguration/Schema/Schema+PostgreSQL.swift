@@ -85,7 +85,7 @@ extension Schema {
             "postgresql.use_unix_socket_repl", .flag, default: false, in: .both,
             help: "Connect through the Unix socket as the replication user too."),
         Setting(
-            "postgresql.pg_ctl_timeout", .whole(0...86400, unit: "s"), default: 60, in: .both,
+            "postgresql.pg_ctl_timeout", .whole(0...Int64.max, unit: "s"), default: 60, in: .both,
             help: "How long a start is waited for, in seconds."),
         Setting(
             "postgresql.use_pg_rewind", .flag, default: false, in: .both,

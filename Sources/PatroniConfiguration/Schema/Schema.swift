@@ -33,13 +33,12 @@ package enum Schema {
             case .found(let value):
                 if let complaint = setting.complaint(about: value) {
                     problems.append(
-                        "\(prefix)\(setting.path): \(value.shown(for: setting)) is not allowed, \(complaint)")
+                        "\(prefix)\(setting.path): \(value.shown(at: setting.path)) is not allowed, \(complaint)")
                 }
             case .blocked(let section, let value):
                 if brokenSections.insert(section).inserted {
                     problems.append(
-                        "\(prefix)\(section): \(value.pythonRepresentation.shortened) is not allowed,"
-                            + " expected names with values")
+                        "\(prefix)\(section): \(value.shown(at: section)) is not allowed, expected names with values")
                 }
             }
         }
@@ -76,8 +75,11 @@ extension JSONObject {
 
 extension JSON {
     /// The value for a message; secrets are not shown.
-    fileprivate func shown(for setting: Setting) -> String {
-        setting.path.hasSuffix("password") ? "the value" : pythonRepresentation.shortened
+    fileprivate func shown(at path: String) -> String {
+        // A misplaced list can hold a whole section, with its secrets.
+        let text = path + (isScalar ? "" : pythonRepresentation)
+        let isSecret = ["password", "auth", "consul.token", "'token'"].contains { text.contains($0) }
+        return isSecret ? "the value" : Redaction.text(pythonRepresentation).shortened
     }
 }
 

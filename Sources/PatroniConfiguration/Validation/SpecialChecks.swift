@@ -9,6 +9,7 @@ struct SpecialChecks {
         "thread_pool_size": .integer(5...Int64.max), "restapi.thread_pool_size": .integer(5...Int64.max),
         "thread_stack_size": .rule { ($0.int ?? 0) >= 65_536 && ($0.int ?? 0) % 65_536 == 0 ? nil : "Wrong value" },
         "log.traceback_level": .word(["DEBUG", "ERROR"], inAnyCase: true),
+        "restapi.request_queue_size": .integer(0...4096),
         "log.format": .rule(Self.complaint(aboutLogFormat:)),
         "restapi.server_tokens": .word(["minimal", "productonly", "original"], inAnyCase: true),
         "watchdog.mode": .rule { $0 == false || ["off", "automatic", "required"].contains($0) ? nil : "Wrong value" },

@@ -75,14 +75,23 @@ package enum Redaction {
             guard secretWords.contains(where: { name.contains($0) }) || name == "passfile" else { continue }
             let blanks = rest.prefix { $0 == " " }
             rest = rest[blanks.endIndex...]
-            if let quote = rest.first, quote == "'" || quote == "\"" {
-                let value = rest.dropFirst()
-                rest = value.firstIndex(of: quote).map { value[value.index(after: $0)...] } ?? value[value.endIndex...]
-            } else {
-                rest = rest[rest.prefix { !" &'\"".contains($0) }.endIndex...]
-            }
+            skipValue(&rest, isInURL: "?&".contains(before.dropFirst(name.count).first ?? " "))
             out += mark
         }
         return out + rest
+    }
+
+    /// Removes a leading value with libpq's quotes and backslash escapes. A quote that ends the word belongs to the
+    /// surrounding text.
+    private static func skipValue(_ rest: inout Substring, isInURL: Bool) {
+        let quote = rest.first == "'" || rest.first == "\"" ? rest.popFirst() : nil
+        while let character = rest.first {
+            if quote == nil {
+                let closesText = "'\"".contains(character) && rest.dropFirst().first?.isWhitespace != false
+                if character.isWhitespace || closesText || isInURL && character == "&" { return }
+            }
+            rest = rest.dropFirst(character == "\\" ? 2 : 1)
+            if character == quote { return }
+        }
     }
 }

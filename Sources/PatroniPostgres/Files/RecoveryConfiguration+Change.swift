@@ -99,9 +99,8 @@ extension RecoveryConfiguration {
         var current = written
         if let receiver = running.receiver, let live = ConnectionString(parsing: receiver.conninfo) {
             current = live
-            // The receiver masks its password, and its database is always `replication`.
-            current["dbname"] = written["dbname"]
-            current["password"] = written["password"]
+            // The receiver masks its passwords, and its database is always `replication`.
+            for keyword in ["dbname", "password", "sslpassword"] { current[keyword] = written[keyword] }
         }
         if current["passfile"] != nil, current["password"] == nil, let password = wanted["password"] {
             guard let passfile = running.passfile, Passfile.holds(passfile, wanted) else {
@@ -114,8 +113,8 @@ extension RecoveryConfiguration {
             if keyword == "dbname", server.version < 170_000 { continue }
             let now = current[keyword] ?? defaults[keyword]
             if now != value {
-                return keyword == "password"
-                    ? "primary_conninfo: another password"
+                return keyword.hasSuffix("password")
+                    ? "primary_conninfo: another \(keyword)"
                     : "primary_conninfo: \(keyword)=\(now ?? "") instead of \(value)"
             }
         }

@@ -38,7 +38,7 @@ package struct ProgramResult: Sendable, Hashable {
 
     /// The line that says what was wrong, for a message in one line: the last one marked as an error, else the last.
     package var complaint: String {
-        let lines = errorOutput.split(whereSeparator: \.isNewline).map(\.trimmed)
+        let lines = errorOutput.split(whereSeparator: \.isNewline).map { Redaction.text($0.trimmed) }
         let marked = lines.last { line in ["error:", "fatal:", "FATAL:", "PANIC:"].contains { line.contains($0) } }
         // A hint ("Try … --help") doesn't say what was wrong.
         return marked ?? lines.last { !$0.isEmpty && !$0.contains("hint: ") } ?? ending.description

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d249ac2efe884087
+# Rendered by scripts/render-charts from chart f0d089980ad2840d
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart d249ac2efe884087
+# Rendered by scripts/render-charts from chart f0d089980ad2840d
 ---
 # Source: patroni/templates/apply-dcs.yaml
 # Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
