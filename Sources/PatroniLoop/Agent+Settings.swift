@@ -102,17 +102,25 @@ extension Agent {
     /// must stay empty for initdb (CFG-288).
     func rememberBesideData() async {
         guard case .holds = look.directory, memory.role != .uninitialized, !isDirectoryChanging else { return }
-        if let copy = configuration.copyToRemember, cluster?.configuration != nil {
-            configuration.remembered(copy)
-            if let error = await parts.host.remember(copy, by: now + .seconds(1), time: parts.time) {
-                log.warning("the dynamic configuration could not be remembered: \(error)")
-            }
-        }
+        if let copy = configuration.copyToRemember, cluster?.configuration != nil { await save(copy) }
         if lease.hasOthers == true, !notes.hasNotedOthers {
             let directory = local.postgres.dataDirectory
             let error = await parts.host.noteOthers(in: directory, by: now + .seconds(1), time: parts.time)
             notes.notedOthers(error == nil)
             if let error { log.warning("that there are other members could not be noted: \(error)") }
+        }
+    }
+
+    /// A failed write is retried every `loop_wait` and logged once.
+    private func save(_ copy: ConfigurationKeeper.Copy) async {
+        let failedAt = configuration.copyFailedAt
+        if let failedAt, now < failedAt + settings.loopWait { return }
+        if let error = await parts.host.remember(copy, by: now + .seconds(1), time: parts.time) {
+            configuration.recordCopyFailure(at: now)
+            if failedAt == nil { log.warning("could not write \"\(copy.path)\", will retry: \(error)") }
+        } else {
+            configuration.remembered(copy)
+            if failedAt != nil { log.info("wrote \"\(copy.path)\"") }
         }
     }
 

@@ -20,6 +20,8 @@ package struct ConfigurationKeeper: Sendable {
     private let place: ProcessPlace
     /// The copy in the data directory, as last read or written.
     private var remembered: String?
+    /// When writing the copy last failed. Nil after a successful write.
+    package private(set) var copyFailedAt: Moment?
 
     /// The cluster's half comes from the copy in the data directory, else from `bootstrap.dcs` (CFG-285, CFG-286).
     package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at place: ProcessPlace)
@@ -107,7 +109,9 @@ package struct ConfigurationKeeper: Sendable {
         return Copy(path: "\(local.postgres.dataDirectory)/\(Self.fileName)", text: dynamicText)
     }
 
-    package mutating func remembered(_ copy: Copy) { remembered = copy.text }
+    package mutating func remembered(_ copy: Copy) { (remembered, copyFailedAt) = (copy.text, nil) }
+    /// A write that timed out might still complete, so the content of the file is unknown.
+    package mutating func recordCopyFailure(at now: Moment) { (remembered, copyFailedAt) = (nil, now) }
     /// The data directory was made anew.
     package mutating func forgetCopy() { remembered = nil }
 

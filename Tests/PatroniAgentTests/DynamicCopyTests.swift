@@ -1,0 +1,24 @@
+// The copy of the dynamic configuration in the data directory.
+
+import PatroniCore
+import PatroniPlatform
+import TestSupport
+import Testing
+
+@testable import PatroniLoop
+
+@Suite(.fewAtATime) struct DynamicCopyTests {
+    @Test func `a failed write of the copy is retried`() async throws {
+        let rig = try await Rig()
+        let alpha = try await rig.member("alpha")
+        let path = rig.data("alpha") + "/patroni.dynamic.json"
+        // A file cannot replace a directory.
+        try FileTree.create(path)
+        await alpha.server.place(.primary, control: .inProduction)
+        try await rig.running(alpha) {
+            try await rig.eventually("the write fails") { await alpha.agent.configuration.copyFailedAt != nil }
+            try FileTree.remove(path)
+            try await rig.eventually("the copy is written") { (try? FileReading.text(path))?.contains("ttl") == true }
+        }
+    }
+}
