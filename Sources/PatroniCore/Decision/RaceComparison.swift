@@ -19,9 +19,9 @@ enum RaceComparison {
         ) { now in
             let lag = now.position.lag(behind: now.cluster?.status.position ?? .zero)
             // An operator who chose this member has accepted the loss.
-            guard lag > now.settings.maximumLagOnFailover, !RaceOnRequest.isDue(now), !now.hasLedLast else {
-                return nil
-            }
+            guard lag > now.settings.maximumLagOnFailover, !RaceOnRequest.isDue(now), !now.hasLedLast,
+                !now.isRestoredToEarlierPoint
+            else { return nil }
             return .settled(.tooFarBehind(lag), again: .seconds(1))
         },
     ]

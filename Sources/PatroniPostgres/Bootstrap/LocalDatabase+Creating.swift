@@ -147,6 +147,7 @@ extension LocalDatabase {
         do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
         serverVersion = nil
         recovery = nil
+        try await discardRecoveryTarget()
     }
 
     package func canCloneWithoutLeader() async -> Bool {

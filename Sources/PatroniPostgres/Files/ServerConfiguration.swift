@@ -105,6 +105,10 @@ struct ServerConfiguration: Sendable {
         change.warnings = warnings
         note(.configuration, try writer.write(files.configuration, text))
         if !wanted.keepsExistingRecovery {
+            let automatic = try? FileReading.text(files.automaticConfiguration, limit: ServerFileWriter.limit)
+            if let target = automatic.flatMap(RecoveryTarget.init(configuration:)) {
+                change.warnings.append("removing \(target) from \"\(files.automaticConfiguration)\"")
+            }
             note(.automaticConfiguration, try writer.stripAutomaticConfiguration())
             note(.signal, try writeSignals(wanted.recovery?.signal))
         }

@@ -101,10 +101,7 @@ struct ServerFileWriter: Sendable {
         guard let text = try? FileReading.text(path, limit: Self.limit) else { return false }
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         let kept = lines.filter { line in
-            let line = line.drop { $0.isWhitespace }
-            let name = line.prefix { $0.isLetter || $0 == "_" }
-            let behind = line[name.endIndex...].drop { $0.isWhitespace }
-            return name.isEmpty || behind.first != "=" || !ParameterRules.isRecovery(String(name))
+            RecoveryTarget.setting(in: line).map { !ParameterRules.isRecovery($0.name) } ?? true
         }
         if kept.count == lines.count { return false }
         return try write(path, kept.joined(separator: "\n"))

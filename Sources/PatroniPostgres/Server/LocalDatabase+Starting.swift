@@ -14,6 +14,7 @@ extension LocalDatabase {
                 dataDirectory: settings.dataDirectory, programs: programs, by: time.now + .seconds(10), time: time)
         else { throw JobFailure("processes of the last server are still there") }
         let server = try await server()
+        try await completeRestore(server, before: start)
         let recovery: RecoverySettings? =
             if case .standby(let upstream) = start {
                 recoverySettings(for: upstream, server)
@@ -73,6 +74,8 @@ extension LocalDatabase {
     func write(_ configuration: WantedConfiguration, _ server: LocalServer) async throws(JobFailure) {
         var wanted = configuration
         wanted.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
+        // An operator has started a point-in-time recovery manually, and it is still running.
+        if !isBeingMade, await pendingRecoveryTarget(server) != nil { wanted.keepsExistingRecovery = true }
         do throws(FileError) {
             let change = try await ServerConfiguration(server, knownSettings: await beyondRules()).apply(wanted)
             for warning in change.warnings { log.warning("\(warning)") }

@@ -1,0 +1,85 @@
+// Completes a point-in-time recovery without accepting connections.
+
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+
+/// Replays a restored data directory to its recovery target and leaves it shut down on a new timeline.
+///
+/// The member does not hold the leader lock, so no step may produce a server that accepts writes, even if the agent dies.
+/// A postmaster does the replay, because only its checkpointer recycles WAL, and shuts down at the target. A single-user
+/// backend then ends the recovery. An interrupted recovery keeps `recovery.signal` and continues at the next start.
+struct PointInTimeRecovery: Sendable {
+    let server: LocalServer
+    let programs: PostgresPrograms
+    let time: any TimeSource
+
+    func run(to target: RecoveryTarget) async throws(JobFailure) {
+        let files = server.files
+        do throws(FileError) {
+            try await changeOffPool(files.recoverySignal) { () throws(FileError) in
+                let writer = ServerFileWriter(files: files)
+                _ = try writer.create(files.recoverySignal)
+                _ = try writer.remove(files.standbySignal)
+            }
+        } catch { throw JobFailure(error.description) }
+        let options = await options()
+        // The action applies only at a stop point. Without one, the postmaster would open for writes.
+        if target.hasStopPoint { try await replay(options) }
+        try await endRecovery(options)
+    }
+
+    /// Overrides for the restored configuration files, which might come from another member.
+    private func options() async -> Parameters {
+        let wanted = ServerParameters.wanted(server)
+        var options = Parameters(ServerParameters.options(wanted).map { ($0.name, $0.value) })
+        options["hot_standby"] = "off"
+        options["logging_collector"] = "off"
+        options["log_destination"] = "stderr"
+        options["unix_socket_directories"] = wanted["unix_socket_directories"]
+        options["hba_file"] = wanted["hba_file"] ?? server.files.hostBasedAuthentication
+        options["ident_file"] = wanted["ident_file"] ?? server.files.identityMap
+        let restored = ConfiguredValues(files: server.files, programs: programs)
+        if await restored.value("restore_command", by: time.now + .seconds(60)) == "" {
+            options["restore_command"] = ServerParameters.recoveryConfiguration(server)["restore_command"]
+        }
+        return options
+    }
+
+    private func launch(_ options: Parameters) -> PostmasterLaunch {
+        PostmasterLaunch(
+            dataDirectory: server.files.data, configurationFile: server.files.configuration, options: options.sorted)
+    }
+
+    private func replay(_ options: Parameters) async throws(JobFailure) {
+        let launch = launch(options.merging(["recovery_target_action": "shutdown", "archive_mode": "off"]))
+        let postmaster: Postmaster
+        do throws(PostmasterError) {
+            postmaster = try await Postmaster.start(launch, programs: programs, time: time)
+        } catch { throw JobFailure(error.description) }
+        await postmaster.waitForExit()
+        guard postmaster.hasExited else {
+            // In its own task, so that the cancellation does not end the wait.
+            _ = await Task { await postmaster.stop(.immediate, by: time.now + .seconds(10)) }.value
+            throw JobFailure("the recovery was cancelled")
+        }
+        guard postmaster.process.exitStatus == 0 else {
+            let failure = PostmasterFailure(
+                launch: launch, programs: programs, version: server.version / 10000,
+                formerList: await PostmasterFailure.logList(in: launch.dataDirectory))
+            throw JobFailure(await failure.text(status: postmaster.process.exitStatus, by: time.now + .seconds(3)))
+        }
+    }
+
+    private func endRecovery(_ options: Parameters) async throws(JobFailure) {
+        let arguments = launch(options.merging(["recovery_target_action": "promote"])).arguments
+        let (data, name) = (server.files.data, programs.serverName)
+        let environment = await offPool { Postmaster.ignoringStalePid(in: data, programName: name) }
+        let result: ProgramResult
+        do throws(ProgramError) {
+            result = try await programs.run(
+                .postgres, ["--single"] + arguments + ["template1"], environment: environment, by: .distantFuture)
+        } catch { throw JobFailure(error.description) }
+        if !result.isSuccess { throw JobFailure(result.complaint) }
+    }
+}
