@@ -181,6 +181,8 @@ package struct ServerLook: Sendable {
     package var slots: [String: LSN]
     /// Logical slots that this standby has yet to copy.
     package var missingSlots: [String]
+    /// Why a slot that this member should have is missing or unusable, by slot name.
+    package var slotProblems: [String: String] = [:]
     /// GUC → {old_value, new_value} of settings that wait for a restart (CFG-277).
     package var pendingRestart: JSONObject
     /// Where the running server's timeline began, by its own history file; nil on timeline 1 and when it can't be read.

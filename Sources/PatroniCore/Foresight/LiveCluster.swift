@@ -61,6 +61,8 @@ package struct MemberReport: Sendable, Hashable {
     package var server: Server
     package var timeline: Timeline?
     package var hasWatchdogFailed: Bool
+    /// Why a slot that the member should have is missing or unusable, by slot name.
+    package var slotProblems: [String: String] = [:]
 
     package init(server: Server, timeline: Timeline? = Timeline(1), hasWatchdogFailed: Bool = false) {
         self.server = server
@@ -77,6 +79,7 @@ package struct MemberReport: Sendable, Hashable {
                 MemberState(rawValue: state), answer.position, isInRecovery: answer.isInRecovery,
                 isStreaming: isStreaming),
             timeline: answer.timeline, hasWatchdogFailed: answer.hasWatchdogFailed)
+        for (slot, problem) in page["slot_problems"]?.object?.pairs ?? [] { slotProblems[slot] = problem.string }
     }
 
     /// From the member's key in the store, which is up to a loop old.

@@ -37,6 +37,8 @@ package struct Readiness: Sendable, Hashable {
     package var silent: [MemberName]
     /// What is wrong already.
     package var trouble: Problem?
+    /// Slots that are missing or unusable on a member: their consumers could not continue there.
+    package var slots: [Problem] = []
     package var verdict: Verdict
 
     package init(_ live: LiveCluster, _ allowance: Allowance) {
@@ -47,6 +49,8 @@ package struct Readiness: Sendable, Hashable {
         }
         let verdicts = findings.map(\.verdict)
         verdict = verdicts.contains(.notReady) ? .notReady : verdicts.contains(.unknown) ? .unknown : .ready
+        slots = Self.slotProblems(live)
+        if !slots.isEmpty { verdict = .notReady }
         guard let leader = live.leader else {
             trouble = Problem(text: "nobody leads", advice: "patronictl why tells what stands against each member")
             verdict = .notReady
@@ -73,6 +77,18 @@ package struct Readiness: Sendable, Hashable {
     package init(withoutStore headline: Headline) {
         (findings, silent, verdict) = ([], [], .unknown)
         trouble = Problem(headline)
+    }
+
+    private static func slotProblems(_ live: LiveCluster) -> [Problem] {
+        live.cluster.members.flatMap { member in
+            let advice =
+                member.name == live.leader
+                ? "correct the slots setting (patronictl edit-config) or create what the slot requires"
+                : "check that the slot's consumer is running; the log of \(member.name) has details"
+            return (live.reports[member.name]?.slotProblems ?? [:]).sorted { $0.key < $1.key }.map { slot, problem in
+                Problem(text: "replication slot \"\(slot)\" on \(member.name) \(problem)", advice: advice)
+            }
+        }
     }
 
     private static func finding(
@@ -151,6 +167,7 @@ extension Readiness {
         case .unknown: lines.append("Unknown.")
         }
         if let trouble { lines += ["  \(trouble.text)", "    \(trouble.advice)"] }
+        for problem in slots { lines += ["  \(problem.text)", "    \(problem.advice)"] }
         for finding in findings where finding.verdict != .ready {
             let doubt = finding.verdict == .unknown ? " (unless \(names) live)" : ""
             for problem in finding.problems {
@@ -172,6 +189,7 @@ extension Readiness {
         [
             "ready": verdict == .unknown ? .null : .bool(verdict == .ready),
             "trouble": trouble.map(\.json) ?? .null, "silent": .array(silent.map { .string($0.text) }),
+            "slots": .array(slots.map(\.json)),
             "members": .array(
                 findings.map { finding in
                     [

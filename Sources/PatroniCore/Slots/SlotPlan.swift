@@ -46,8 +46,16 @@ package enum SlotAction: Sendable, Hashable, Codable {
     /// replayed (HA-272).
     case advanceLogical(String, database: String, to: LSN)
 
+    package var slot: String {
+        switch self {
+        case .create(let name), .createLogical(let name, _), .drop(let name, _), .advance(let name, _),
+            .advanceLogical(let name, _, _):
+            name
+        }
+    }
+
     package enum DropReason: String, Sendable, Hashable, Codable {
-        case unknown = "no member needs it"
+        case unknown = "it belongs to no member and is not listed in slots or ignore_slots"
         case lost = "its WAL is gone"
         case wrongKind = "it is a slot of another kind"
         case horizon = "it holds back vacuum and is not used here"
@@ -56,10 +64,11 @@ package enum SlotAction: Sendable, Hashable, Codable {
 }
 
 package enum SlotPlan {
-    /// `mayCleanHorizons`: there is a leader, and if it is this member it has been promoted (HA-280).
+    /// `mayCleanHorizons`: there is a leader, and if it is this member it has been promoted (HA-280). `spared`: unknown slots
+    /// that are not due yet, according to ``UnmanagedSlots``.
     package static func actions(
         wanted: WantedSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
-        isPrimary: Bool = false
+        isPrimary: Bool = false, spared: Set<String> = []
     ) -> [SlotAction] {
         var actions: [SlotAction] = []
         var remaining: [String: ExistingSlot] = [:]
@@ -68,6 +77,7 @@ package enum SlotPlan {
             guard let reason = dropReason(slot, wanted, mayCleanHorizons) else { continue }
             let isOurs = (wanted.physical[slot.name] != nil || wanted.logical[slot.name] != nil) && reason != .lost
             if !isOurs, isPaused || ignored.matches(slot, isPrimary: isPrimary) { continue }
+            if reason == .unknown, spared.contains(slot.name) { continue }
             // An active slot can't be dropped, so it stays until its consumer disconnects.
             if slot.isActive { continue }
             actions.append(.drop(slot.name, because: reason))

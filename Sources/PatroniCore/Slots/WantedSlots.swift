@@ -26,7 +26,7 @@ package struct LogicalSlot: Sendable, Hashable, Codable {
         self.position = position
     }
 
-    var kind: ExistingSlot.Kind { .logical(database: database, plugin: plugin) }
+    package var kind: ExistingSlot.Kind { .logical(database: database, plugin: plugin) }
 }
 
 /// The slots that ought to exist on one member (HA-263 to HA-270).

@@ -66,6 +66,10 @@ package enum StatusPage {
         if let program = snapshot.program { out["program"] = program.json }
         if let restart = snapshot.scheduledRestart { out["scheduled_restart"] = .object(restart.json) }
         if snapshot.hasWatchdogFailed { out["watchdog_failed"] = true }
+        if !snapshot.slotProblems.isEmpty {
+            let problems = snapshot.slotProblems.sorted { $0.key < $1.key }
+            out["slot_problems"] = .object(JSONObject(problems.map { ($0.key, JSON.string($0.value)) }))
+        }
         if snapshot.logQueueSize > 2 {
             out["logger_queue_size"] = .int(Int64(snapshot.logQueueSize))
             if snapshot.logRecordsLost > 0 { out["logger_records_lost"] = .int(Int64(snapshot.logRecordsLost)) }

@@ -29,6 +29,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var walSenders: [WalSender]
     package var systemIdentifier: SystemIdentifier?
     package var pendingRestartReason: JSONObject?
+    /// Why a slot that this member should have is missing or unusable, by slot name.
+    package var slotProblems: [String: String] = [:]
     package var scheduledRestart: ScheduledRestart?
     package var conditions = ServerConditions()
 

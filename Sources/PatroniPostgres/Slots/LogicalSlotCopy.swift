@@ -55,6 +55,18 @@ struct LogicalSlotCopy: Sendable, Hashable {
         return found
     }
 
+    /// The slots of `leader` that need no WAL before `oldest`, so that a copy can advance.
+    static func usable(
+        _ names: [String], withWALFrom oldest: LSN, on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
+        time: any TimeSource
+    ) async throws(SQLError) -> [String] {
+        let query = """
+            SELECT slot_name FROM pg_catalog.pg_replication_slots
+            WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_name = ANY($1::name[]) AND restart_lsn >= '\(oldest)'
+            """
+        return try await ask(leader, query, about: names, server, by: deadline, time).compactMap { $0[0] }
+    }
+
     private static func ask(
         _ leader: Endpoint, _ query: String, about names: [String], _ server: LocalServer, by deadline: Moment,
         _ time: any TimeSource

@@ -7,6 +7,12 @@ struct SlotRound: Sendable, Hashable {
     var performed: [SlotAction] = []
     /// Sentences for the agent's log; the next round tries again.
     var failures: [String] = []
+    /// Why a wanted slot is missing or unusable, by slot name.
+    var problems: [String: String] = [:]
+    /// Logical slots of a standby that need WAL which it does not have. Only a new copy repairs one.
+    var stale: [String] = []
+    /// Where the WAL of a standby with logical slots begins.
+    var oldestWAL: LSN?
     /// Positions of the slots that exist now, for the status key (HA-288).
     var positions: [String: LSN] = [:]
     /// Logical slots that a standby has to copy from the primary.
@@ -23,6 +29,19 @@ struct SlotRound: Sendable, Hashable {
             case .create, .createLogical: true
             case .drop, .advance, .advanceLogical: false
             }
+        }
+    }
+}
+
+extension SlotRound {
+    fileprivate mutating func record(_ error: SQLError, of action: SlotAction) {
+        failures.append("\(SlotKeeper.failure(action)): \(error)")
+        switch action {
+        case .create, .createLogical: problems[action.slot] = "could not be created: \(error)"
+        // undefined_file: a WAL segment is missing.
+        case .advanceLogical where error.sqlState == "58P01": stale.append(action.slot)
+        case .advanceLogical: problems[action.slot] = "could not be advanced: \(error)"
+        case .drop, .advance: break
         }
     }
 }
@@ -60,11 +79,14 @@ enum SlotKeeper {
     /// Opens a connection to a database of this server.
     typealias Opening = @Sendable (_ database: String) async throws(SQLError) -> SQLConnection
 
+    /// Returns the slots that must not be dropped yet for being unknown. Receives those that are not ignored.
+    typealias Sparing = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
+
     /// One round: look, plan, act. A failing action does not keep the others from being done. Logical slots belong to a
     /// database each, so they need connections of their own; without `open` they stay as they are.
     static func keep(
         _ wanted: WantedSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
-        _ connection: SQLConnection, by deadline: Moment, open: Opening? = nil
+        _ connection: SQLConnection, by deadline: Moment, open: Opening? = nil, spare: Sparing? = nil
     ) async throws(SQLError) -> SlotRound {
         let (slots, leftovers, isPrimary) = try await existing(connection, by: deadline)
         var round = SlotRound()
@@ -73,11 +95,17 @@ enum SlotKeeper {
         if !isPrimary {
             round.missing = SlotPlan.missing(wanted, existing: slots)
             for slot in slots where wanted.logical[slot.name] != nil { round.horizons[slot.name] = slot.catalogHorizon }
+            let copies = slots.filter { wanted.logical[$0.name]?.kind == $0.kind && !$0.isLost }
+            if !copies.isEmpty, let oldest = await oldestWAL(connection, by: deadline) {
+                round.oldestWAL = oldest
+                round.stale = copies.filter { $0.restart ?? oldest < oldest }.map(\.name)
+            }
         }
+        let spared = await spare?(slots.filter { !ignored.matches($0, isPrimary: isPrimary) }) ?? []
         let actions = SlotPlan.actions(
             wanted: wanted, existing: slots, ignored: ignored, isPaused: isPaused, mayCleanHorizons: mayCleanHorizons,
-            isPrimary: isPrimary)
-        for action in actions {
+            isPrimary: isPrimary, spared: spared)
+        for action in actions where !round.stale.contains(action.slot) {
             do throws(SQLError) {
                 if try await perform(action, connection, by: deadline, open: open) {
                     round.performed.append(action)
@@ -85,17 +113,31 @@ enum SlotKeeper {
                     round.failures.append("\(failure(action)): it is in use")
                 }
             } catch {
-                if error.isConnectionGone { throw error }
-                round.failures.append("\(failure(action)): \(error)")
+                round.record(error, of: action)
+                // The error might be that of a connection to another database, which affects no other slot.
+                if await !connection.isOpen { break }
             }
         }
-        if !round.performed.isEmpty {
-            // What was made just now counts at once.
-            for slot in try await existing(connection, by: deadline).slots {
-                round.positions[slot.name] = slot.confirmed ?? slot.restart
-            }
+        if !round.performed.isEmpty, let now = try? await existing(connection, by: deadline) {
+            // What was made or dropped just now counts at once.
+            round.positions = [:]
+            for slot in now.slots { round.positions[slot.name] = slot.confirmed ?? slot.restart }
         }
         return round
+    }
+
+    /// The start of the oldest segment in `pg_wal`. `wal_status` does not reveal that a copied slot needs older WAL.
+    private static func oldestWAL(_ connection: SQLConnection, by deadline: Moment) async -> LSN? {
+        let sql = """
+            SELECT pg_catalog.min(pg_catalog.substr(name, 9) COLLATE "C"),
+             pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size'))
+            FROM pg_catalog.pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'
+            """
+        guard let row = try? await connection.query(sql, by: deadline).first,
+            let number = row[0].flatMap({ UInt64($0, radix: 16) }), let size = row[1].flatMap({ UInt64($0) })
+        else { return nil }
+        // The name holds the high half of the LSN and the number of the segment within it.
+        return LSN((number & ~0xFFFF_FFFF) &+ (number & 0xFFFF_FFFF) &* size)
     }
 
     private static func perform(
@@ -123,9 +165,12 @@ enum SlotKeeper {
                 open, by: deadline)
             return true
         case .advanceLogical(let name, let database, let position):
-            try await inDatabase(
-                database, "SELECT pg_catalog.pg_replication_slot_advance($1, $2::pg_lsn)",
-                [name, position.description], open, by: deadline)
+            // A fresh copy can be ahead of replay, and PostgreSQL rejects moving it back.
+            let sql = """
+                SELECT pg_catalog.pg_replication_slot_advance(slot_name, $2::pg_lsn) FROM pg_catalog.pg_replication_slots
+                WHERE slot_name = $1 AND confirmed_flush_lsn <= pg_catalog.pg_last_wal_replay_lsn()
+                """
+            try await inDatabase(database, sql, [name, position.description], open, by: deadline)
             return true
         case .advance(let name, let position):
             _ = try await connection.query(
@@ -146,7 +191,7 @@ enum SlotKeeper {
         await connection.close()
     }
 
-    private static func failure(_ action: SlotAction) -> String {
+    fileprivate static func failure(_ action: SlotAction) -> String {
         switch action {
         case .create(let name): "Failed to create physical replication slot '\(name)'"
         case .createLogical(let name, let slot):

@@ -30,6 +30,18 @@ import Testing
         #expect(verdict(LiveCluster.healthy.with { $0.cluster.leader = nil }) == .notReady)
     }
 
+    @Test func `a slot that is unusable on a member is no`() throws {
+        let page: JSON = [
+            "state": "running", "role": "replica", "xlog": ["received_location": 1, "replayed_location": 1],
+            "slot_problems": ["feed": "needs WAL"],
+        ]
+        let problems = try #require(MemberReport(statusPage: page)).slotProblems
+        let readiness = Readiness(LiveCluster.healthy.with { $0.reports["beta"]?.slotProblems = problems }, Allowance())
+        #expect(readiness.verdict == .notReady)
+        #expect(readiness.lines.contains("  replication slot \"feed\" on beta needs WAL"))
+        #expect(readiness.json["slots"]?.array?.count == 1)
+    }
+
     @Test func `unknown is not no`() {
         #expect(verdict(LiveCluster.healthy.silent("gamma")) == .ready, "beta is enough")
         #expect(verdict(LiveCluster.healthy.silent("beta").silent("gamma")) == .unknown)

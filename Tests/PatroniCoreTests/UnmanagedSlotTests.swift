@@ -1,0 +1,78 @@
+// When slots that belong to no member and to no setting are dropped.
+
+import Testing
+
+@testable import PatroniCore
+
+@Suite struct UnmanagedSlotTests {
+    private struct Rounds {
+        var slots = UnmanagedSlots()
+        var server = UnmanagedSlots.Server(postmaster: 1, version: 150_000, isFollower: false)
+        var wanted = WantedSlots()
+        var now = Moment(nanoseconds: 0)
+
+        @discardableResult
+        mutating func review(_ existing: ExistingSlot..., after seconds: Int = 1) -> UnmanagedSlots.Review {
+            now = now + .seconds(seconds)
+            return slots.review(existing, wanted: wanted, on: server, grace: .seconds(30), at: now)
+        }
+    }
+
+    private static func logical(_ name: String, at position: UInt64 = 1, isActive: Bool = false) -> ExistingSlot {
+        ExistingSlot(
+            name: name, kind: .logical(database: "d", plugin: "p"), isActive: isActive, confirmed: LSN(position))
+    }
+
+    private let capture = Self.logical("capture")
+
+    @Test func `a slot created at run time is kept, with one warning`() {
+        var rounds = Rounds()
+        rounds.review()
+        #expect(rounds.review(capture).warnings.count == 1)
+        rounds.server.isFollower = true
+        #expect(rounds.review(capture, after: 1_000_000) == .init())
+    }
+
+    @Test(arguments: [true, false])
+    func `an unused slot is dropped after a restart or maintenance mode, with notice`(isRestart: Bool) {
+        var rounds = Rounds()
+        rounds.review()
+        rounds.review(capture)
+        if isRestart { rounds.server.postmaster = 2 } else { rounds.slots.enterMaintenanceMode() }
+        let notice = rounds.review(capture)
+        #expect(notice.due.isEmpty && notice.warnings.first?.hasSuffix("within 30 s") == true)
+        #expect(rounds.review(capture, after: 29) == .init())
+        #expect(rounds.review(capture).due == ["capture"])
+    }
+
+    @Test(arguments: [logical("capture", isActive: true), logical("capture", at: 2)])
+    func `a consumer that returns in time keeps its slot`(used: ExistingSlot) {
+        var rounds = Rounds()
+        rounds.review(capture)
+        rounds.review(used)
+        #expect(rounds.review(capture, after: 1000).due.isEmpty)
+    }
+
+    @Test func `a slot that is removed from the configuration is dropped in the round after the warning`() {
+        var rounds = Rounds()
+        rounds.wanted.logical["capture"] = LogicalSlot(database: "d", plugin: "p")
+        #expect(rounds.review(capture) == .init())
+        rounds.wanted = WantedSlots()
+        let notice = rounds.review(capture)
+        #expect(notice.due.isEmpty && notice.warnings.count == 1)
+        #expect(rounds.review(capture).due == ["capture"])
+    }
+
+    @Test func `a table synchronization slot is dropped only where it cannot be used`() {
+        let slot = Self.logical("pg_16390_sync_16384_7400000000000000001")
+        var rounds = Rounds()
+        rounds.review(slot)
+        #expect(rounds.review(slot, after: 1_000_000).due.isEmpty)
+        rounds.server = .init(postmaster: 2, version: 160_000, isFollower: true)
+        rounds.review(slot)
+        #expect(rounds.review(slot).due.isEmpty)
+        rounds.server = .init(postmaster: 3, version: 150_000, isFollower: true)
+        rounds.review(slot)
+        #expect(rounds.review(slot).due == [slot.name])
+    }
+}
