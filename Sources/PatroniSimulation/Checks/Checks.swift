@@ -151,13 +151,20 @@ struct Checks {
         case ClusterKey.configuration:
             modeChanged(world, world.store.cluster)
             clusterPromotion.configurationChanged(world)
-        case ClusterKey.leader: clusterPromotion.leaderChanged(world, world.store.cluster.leader?.name)
+        case ClusterKey.leader:
+            clusterPromotion.leaderChanged(world, world.store.cluster.leader?.name)
+            if let clone = world.members.last, clone.isSpare, clone.name != world.store.cluster.leaderName {
+                world.after(.zero) { world.powerOffClone() }
+            }
         case ClusterKey.history: historyChanged(world, world.store.cluster)
         case ClusterKey.initialize: initializeChanged(world, world.store.cluster.initialize)
         case ClusterKey.failover: requestChanged(world, world.store.cluster.failover)
         default: break
         }
     }
+
+    /// The lists in a restored DCS are those of an earlier leader, and the present one replaces them.
+    mutating func storeWasRestored() { successors = .noSuccessors }
 
     /// Acknowledged commits are promised to survive as long as the sync key names a leader.
     private func syncChanged(_ world: World, _ sync: SyncState) {
@@ -356,7 +363,7 @@ struct Checks {
             return "nobody holds the leader key"
         }
         if let problem = problem(with: primary, called: leader, world) { return problem }
-        for member in world.members where ServerID(member.index) != primary {
+        for member in world.members where ServerID(member.index) != primary && !member.isSpare {
             guard member.life != nil else { return "\(member.name)'s agent has ended" }
             guard case .running(let server) = world.fleet.status(of: ServerID(member.index)),
                 let standby = server.standby

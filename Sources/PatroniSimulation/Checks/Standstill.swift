@@ -36,6 +36,7 @@ struct Standstill {
     private func isElseWell(_ leader: SimulatedMember, _ world: World) -> Bool {
         guard !world.storeTrouble.isTroubled, world.network.isSound else { return false }
         return world.members.allSatisfy { member in
+            if member.isSpare { return true }
             guard let life = member.life, !life.isDead, !life.isFrozen, !life.isPaused, !life.isAskedToEnd,
                 // An operator's request, such as a restart, waits for the server.
                 life.operatorJobs == 0,
@@ -56,7 +57,7 @@ struct Standstill {
             ?? ClusterSettings().maximumLagOnFailover
         return world.members.contains { member in
             let server = world.fleet[ServerID(member.index)]
-            guard member.index != leader.index, member.tags.isEmpty, server.phase == .standby,
+            guard member.index != leader.index, !member.isSpare, member.tags.isEmpty, server.phase == .standby,
                 let log = server.files?.log
             else { return false }
             return (cluster.sync.isEmpty || cluster.sync.hasStandby(member.name)) && log.timeline == last.timeline

@@ -14,6 +14,7 @@ enum Invariant: Int, CaseIterable {
     case standbyLeader
     case noMixing
     case boundedLoss
+    case survivesRestore
 }
 
 struct Violation {

@@ -57,6 +57,6 @@ final class Blueprints {
 extension World {
     func keeper(of index: Int) -> ConfigurationKeeper? {
         blueprints.keeper(
-            plan, index, tags: members[index].tags, copy: members[index].rememberedConfiguration)
+            plan, members[index].configuredAs, tags: members[index].tags, copy: members[index].rememberedConfiguration)
     }
 }

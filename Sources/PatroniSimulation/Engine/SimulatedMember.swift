@@ -4,7 +4,14 @@ import PatroniCore
 
 struct SimulatedMember {
     let index: Int
-    let name: MemberName
+    /// The member whose configuration file this host has: another one on a clone.
+    var configuredAs: Int
+    var name: MemberName { Self.name(configuredAs) }
+    let isSpare: Bool
+    /// How often the host has been rebooted.
+    var boots = 0
+    /// Members of another cluster answer this member's requests to its peers.
+    var reachesOtherCluster = false
     var clock: MemberClock
     var tags: JSONObject
     /// The copy of the dynamic configuration beside the data.
@@ -59,7 +66,8 @@ struct SimulatedMember {
 
     init(_ index: Int, _ plan: HistoryPlan.MemberPlan) {
         self.index = index
-        name = Self.name(index)
+        configuredAs = index
+        (isSpare, isWanted) = (plan.isSpare, !plan.isSpare)
         clock = plan.clock
         tags = plan.tags
     }

@@ -32,6 +32,8 @@ final class World: @unchecked Sendable {
     var members: [SimulatedMember]
     var lives: [Incarnation] = []
     var storeTrouble = StoreTrouble()
+    /// How many faults have begun and not ended.
+    var activeFaults = 0
     var site = RemoteSite()
     var checks: Checks
     /// Actions that run once, when the named event next happens.

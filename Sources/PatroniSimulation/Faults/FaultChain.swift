@@ -58,7 +58,10 @@ extension Fault {
         case .lostRequests(let part, let percent): .lostRequests(member(part), percent: percent)
         case .lostAnswers(let part, let percent): .lostAnswers(member(part), percent: percent)
         case .strayWrites(let part, let extra): .strayWrites(member(part), extra)
-        case .storeOutage, .slowStore, .hungStoreServer, .remoteCut: self
+        case .storeOutage, .slowStore, .hungStoreServer, .remoteCut, .storeRestore: self
+        case .clone(let part, let offline): .clone(member(part), offline: offline)
+        case .reusedAddresses(let part): .reusedAddresses(member(part))
+        case .stalledReplay(let part): .stalledReplay(member(part))
         case .stalledDisk(let part): .stalledDisk(member(part))
         case .refusedLogin(let part): .refusedLogin(member(part))
         case .longReplay(let part, let span): .longReplay(member(part), span)
@@ -230,7 +233,7 @@ extension World {
     /// The chain's roles are given to members at this moment.
     func begin(_ chain: FaultChain) {
         let leader = members.firstIndex { $0.name == store.cluster.leader?.name } ?? 0
-        let others = members.indices.filter { $0 != leader }
+        let others = members.indices.filter { $0 != leader && !members[$0].isSpare }
         let sync = store.cluster.sync
         let parts =
             [leader] + others.filter { sync.hasStandby(members[$0].name) }

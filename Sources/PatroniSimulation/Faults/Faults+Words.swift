@@ -33,6 +33,11 @@ extension Fault {
         case .stalledDisk(let member): "\(name(member))'s disk stands still"
         case .refusedLogin(let member): "\(name(member))'s PostgreSQL refuses its agent's login"
         case .longReplay(let member, let span): "\(name(member))'s PostgreSQL has \(span.inSeconds) s to replay"
+        case .clone(let member, let offline):
+            "a clone of \(name(member))'s host runs" + (offline > .zero ? ", offline for \(offline.inSeconds) s" : "")
+        case .reusedAddresses(let member): "\(name(member)) reaches another cluster at its peers' addresses"
+        case .storeRestore: "a backup of the DCS ages"
+        case .stalledReplay(let member): "\(name(member))'s replay stalls"
         case .remoteCut: "the remote site is cut off"
         }
     }

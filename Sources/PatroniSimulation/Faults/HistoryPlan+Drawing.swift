@@ -7,12 +7,12 @@ extension HistoryPlan {
         var source = RandomSource(seed: seed &* 0x2545_F491_4F6C_DD1D &+ 17)
         let count = Self.drawCount(&source)
         self.seed = seed
-        let theme = [.mixed, .brief].contains(mode) ? Self.drawTheme(&source) : mode
+        let theme = [.mixed, .brief, .incidents].contains(mode) ? Self.drawTheme(&source) : mode
         self.mode = theme
         members = (0..<count).map { Self.drawMember(&source, $0) }
         dynamic = Self.drawSettings(&source, theme)
         hasFencer = source.chance(50)
-        let isBrief = mode == .brief
+        let isBrief = mode == .brief || mode == .incidents
         let busy = source.duration(isBrief ? .seconds(80)...(.seconds(200)) : .seconds(240)...(.seconds(420)))
         healed = busy + .seconds(isBrief ? 30 : 60)
         judged = healed + Self.healingBound + .seconds(source.below(240))
@@ -50,6 +50,10 @@ extension HistoryPlan {
             commands.append(PlannedCommand(command: .pause, at: source.duration(.seconds(30)...(.seconds(100)))))
         }
         commands.sort { $0.at < $1.at }
+        if mode == .incidents {
+            drawIncident(busy: busy)
+            return
+        }
         drawSites(asked: theme == .standby, busy: busy)
         if theme == .successors || mode == .brief && seed >= Self.firstWithSuccessors {
             drawSuccessors(asked: theme == .successors, busy: busy)

@@ -7,6 +7,8 @@ struct HistoryPlan {
     struct MemberPlan {
         var clock = MemberClock()
         var tags = JSONObject()
+        /// A host that is powered off until it boots from a copy of another member's disk.
+        var isSpare = false
     }
 
     var seed: UInt64
@@ -22,6 +24,8 @@ struct HistoryPlan {
     var chain: FaultChain?
     /// Faults of the store's own servers that depend on each other.
     var storeChain: FaultChain?
+    /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
+    var incident: FaultChain?
     /// The application writes nothing, so the leader has no new position for the store.
     var isIdle = false
     /// There is another site to replicate from.
@@ -67,6 +71,8 @@ enum Mode: String, CaseIterable {
     case sealing
     /// The same where commits don't wait for standbys (`sealed_failover: always`).
     case successors
+    /// Brief histories that each have one operational incident in addition to their other faults.
+    case incidents
     /// There are no faults.
     case calm
 }
@@ -118,6 +124,14 @@ enum Fault: Hashable {
     case refusedLogin(Int)
     /// A promotion's replay takes this long before PostgreSQL accepts writes.
     case longReplay(Int, Duration)
+    /// A copy of the member's host boots, and reaches the DCS after `offline`.
+    case clone(Int, offline: Duration)
+    /// The member is isolated, and members of another cluster answer at the addresses of its peers.
+    case reusedAddresses(Int)
+    /// A backup of the DCS is taken when the fault begins, and restored after an outage when it ends.
+    case storeRestore(StoreRestore)
+    /// The replica receives WAL but does not replay it, also after a restart.
+    case stalledReplay(Int)
     /// No member reaches the other site.
     case remoteCut
 }

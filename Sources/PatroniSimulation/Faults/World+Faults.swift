@@ -10,7 +10,9 @@ extension World {
         }
         if plan.hasRemote { startRemote() }
         for planned in plan.faults { at(begin + planned.start) { self.arm(planned) } }
-        for chain in [plan.chain, plan.storeChain].compactMap(\.self) { at(begin + chain.start) { self.begin(chain) } }
+        for chain in [plan.chain, plan.storeChain, plan.incident].compactMap(\.self) {
+            at(begin + chain.start) { self.begin(chain) }
+        }
         for planned in plan.commands { at(begin + planned.at) { self.carryOut(planned.command) } }
         at(begin + plan.healed) { self.heal() }
         at(begin + plan.judged) { self.checks.atTheEnd(self) }
@@ -28,8 +30,10 @@ extension World {
         statistics.faults += 1
         trace.note(now, .fault, "fault", statistics.faults)
         trace.say(now, .fault, "\(describe(planned.fault)) for \(lasts.inSeconds) s")
+        activeFaults += 1
         set(planned.fault, isOn: true)
         after(lasts) {
+            self.activeFaults -= 1
             self.trace.say(self.now, .fault, "\(self.describe(planned.fault)) is over")
             self.set(planned.fault, isOn: false)
         }
@@ -66,6 +70,13 @@ extension World {
         case .stalledDisk(let member): setDiskStalled(member, isOn)
         case .refusedLogin(let member): members[member].reasonsToRefuse += isOn ? 1 : -1
         case .longReplay(let member, let span): members[member].replayTakes = isOn ? span : .zero
+        case .clone(let member, let offline):
+            if isOn { bootClone(of: member, offline: offline) } else { powerOffClone() }
+        case .reusedAddresses(let member):
+            members[member].reachesOtherCluster = isOn
+            setUnreachable(member, isOn)
+        case .storeRestore(let restore): if isOn { storeTrouble.backup = store } else { restoreStore(restore) }
+        case .stalledReplay(let member): fleet.setReplayStalled(isOn, ServerID(member), at: now)
         case .remoteCut: setBlocked(members.indices.flatMap(remotePair), isOn)
         }
     }
@@ -130,6 +141,7 @@ extension World {
     }
 
     private func crashNode(_ member: Int) {
+        members[member].boots += 1
         killServer(member)
         // The copy program dies with the machine; the operator removes its unfinished copy.
         if members[member].copy != nil {
@@ -211,7 +223,7 @@ extension World {
         trace.note(now, .world, "healed")
         trace.say(now, .world, "from now on everything works")
         for index in members.indices {
-            if !members[index].tags.isEmpty { tag(index, [:]) }
+            if !members[index].tags.isEmpty, !members[index].isSpare { tag(index, [:]) }
             if members[index].life == nil { startAgent(index) }
         }
         // An outage that ends at the same moment may end after this event.

@@ -13,8 +13,8 @@ struct SimulatedHost: AgentHost {
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration {
         let own = world.lives[life]
         await world.pass(own, .milliseconds(2))
-        return LocalConfiguration(
-            values: world.blueprints.tree(world.plan, own.member, tags: world.members[own.member].tags))
+        let member = world.members[own.member]
+        return LocalConfiguration(values: world.blueprints.tree(world.plan, member.configuredAs, tags: member.tags))
     }
 
     func remember(_ copy: ConfigurationKeeper.Copy, by deadline: Moment, time: any TimeSource) async -> String? {

@@ -14,6 +14,10 @@ struct SimulatedPeers: Peers {
         let own = own
         let silent = asked.map { PeerStatus(name: $0.name, answer: nil) }
         if asked.isEmpty { return silent }
+        if await isAnsweredByOtherCluster(asked.map(\.name)) {
+            let answer = PeerAnswer(isInRecovery: true, position: LSN(1), timeline: nil)
+            return asked.map { PeerStatus(name: $0.name, answer: answer) }
+        }
         let end = world.members[own.member].clock.global(deadline)
         let heard = await world.wait(own, otherwise: silent) { number in
             let poll = Poll(silent)
@@ -44,6 +48,9 @@ struct SimulatedPeers: Peers {
             world.plan.spoil == .silenceIsConsent ? .accepted(nil, for: nil) : .silent("no answer in time")
         let silent = names.map { FailsafeReply(name: $0, answer: silence) }
         if names.isEmpty { return [] }
+        if await isAnsweredByOtherCluster(names) {
+            return names.map { FailsafeReply(name: $0, answer: .accepted(nil, for: nil)) }
+        }
         let end = world.members[own.member].clock.global(deadline)
         return await world.wait(own, otherwise: silent) { number in
             let poll = Poll(silent)
@@ -83,6 +90,7 @@ struct SimulatedPeers: Peers {
     func heartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatAnswer? {
+        if await isAnsweredByOtherCluster([member.name]) { return .promised(Heartbeat.promise) }
         let version = world.plan.spoil == .sealsOnAnything ? world.store.cluster.sync.version : version
         let own = own
         let end = world.members[own.member].clock.global(deadline)
@@ -97,6 +105,13 @@ struct SimulatedPeers: Peers {
     }
 
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
+
+    /// Whether replicas of another cluster, with the same member names, receive the requests and answer them.
+    private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
+        guard world.members[own.member].reachesOtherCluster else { return false }
+        await world.pass(own, .milliseconds(1))
+        return true
+    }
 
     /// Collects answers as they arrive.
     private final class Poll<Answer> {

@@ -36,10 +36,18 @@ extension ModelFleet {
     private func progress(of index: Int, _ files: ModelFiles) -> StandbyProgress {
         let server = servers[index]
         let upstream = server.receiver.connection == nil ? nil : server.upstream?.index
+        let replayed =
+            server.phase == .standby ? min(files.replayed, server.replayStalledAt ?? LSN(.max)) : files.replayed
         return StandbyProgress(
-            received: server.receiver.hasReceived || upstream != nil ? files.log.end : nil, replayed: files.replayed,
+            received: server.receiver.hasReceived || upstream != nil ? files.log.end : nil, replayed: replayed,
             replicationState: upstream == nil ? nil : "streaming", upstream: upstream.map { servers[$0].endpoint },
             latestUpstreamEnd: upstream.map { servers[$0].track.position(at: now - link($0, index).latency) })
+    }
+
+    /// A promotion replays all WAL, whether or not replay was stalled.
+    mutating func setReplayStalled(_ isStalled: Bool, _ id: ServerID, at moment: Moment) {
+        advance(to: moment)
+        servers[id.index].replayStalledAt = isStalled ? servers[id.index].files?.replayed : nil
     }
 
     /// The connected standbys; nil when the server doesn't answer.

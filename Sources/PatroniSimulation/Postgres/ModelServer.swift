@@ -142,6 +142,8 @@ package struct ModelServer: Sendable {
     package internal(set) var isFrozen = false
     /// Nothing can be written.
     package internal(set) var isDiskStalled = false
+    /// While replay is stalled: the LSN that the replica reports as replayed.
+    var replayStalledAt: LSN?
     /// The new timeline of the current promotion.
     var claimed: Timeline?
     package internal(set) var upstream: ServerID?

@@ -147,5 +147,17 @@ struct ModelStore {
         write(KeyWrite(ClusterKey.leader, if: .value(name.text), [.delete(ClusterKey.leader)]))
     }
 
+    /// Returns to the keys, sessions and revision of a backup, without events. Session IDs are not used twice. The dynamic
+    /// configuration and the failover request keep their values, because restoring those is the operator's own decision.
+    mutating func restore(_ backup: ModelStore) {
+        let current = self
+        self = backup
+        lastSession = current.lastSession
+        for key in [ClusterKey.configuration, ClusterKey.failover] where keys[key] != nil {
+            keys[key]?.value = current.keys[key]?.value ?? "{}"
+        }
+        (changed, last, meaning) = ([], [:], (Cluster(), 0))
+    }
+
     mutating func deleteAll() { write(KeyWrite("", [.deleteAll])) }
 }

@@ -15,6 +15,8 @@ struct StoreTrouble {
 
     /// One of the store's servers answers for itself alone.
     var hung: HungServer?
+    /// The contents that a restore brings back.
+    var backup: ModelStore?
     /// Grows with each election among its servers.
     var term = 1
 

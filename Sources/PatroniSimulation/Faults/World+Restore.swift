@@ -1,0 +1,64 @@
+// The DCS is restored from a backup, or re-created empty, while the agents keep running.
+
+import PatroniCore
+
+struct StoreRestore: Hashable {
+    /// The DCS is re-created without any key.
+    var isEmpty = false
+    /// How long the DCS is unavailable before the restore.
+    var outage = Duration.zero
+    /// If set, the leader's host fails this long after the restore.
+    var leaderFailsAfter: Duration?
+}
+
+extension World {
+    /// How long a restore that nothing else disturbs is observed for invariant 11.
+    private static let observation = Duration.seconds(20)
+
+    /// Waits for a healthy cluster. The agents detect a restore by comparing the DCS with what they have read before, so
+    /// an agent that was down or cut off until the restore has no protection to test.
+    func restoreStore(_ restore: StoreRestore) {
+        guard now + restore.outage + .seconds(45) < begin + plan.healed, let backup = storeTrouble.backup else {
+            return
+        }
+        guard activeFaults == 0, Checks.problem(self) == nil, store.cluster.failover == nil,
+            members.allSatisfy({ !$0.wasPaused && $0.life?.operatorJobs == 0 && $0.life?.isAskedToEnd == false })
+        else { return after(.seconds(5)) { self.restoreStore(restore) } }
+        let before = disturbances
+        setOutage(true, true)
+        after(restore.outage) {
+            if self.disturbances == before { self.replaceStore(with: restore.isEmpty ? ModelStore() : backup, restore) }
+            self.setOutage(false, true)
+        }
+    }
+
+    private var disturbances: Int { statistics.faults + statistics.commands }
+
+    private func replaceStore(with backup: ModelStore, _ restore: StoreRestore) {
+        trace.say(now, .fault, restore.isEmpty ? "the DCS is re-created empty" : "the DCS is restored from its backup")
+        if restore.outage == .zero { expectPrimaryToStay() }
+        store.restore(backup)
+        checks.storeWasRestored()
+        guard let delay = restore.leaderFailsAfter else { return }
+        let links = [
+            FaultChain.Link(.oneWay(from: 0, to: 1), for: .seconds(40)),
+            FaultChain.Link(.nodeCrash(0), after: .milliseconds(500), for: .seconds(90)),
+        ]
+        after(delay) { self.begin(FaultChain(start: .zero, links: links)) }
+    }
+
+    /// Invariant 11.
+    private func expectPrimaryToStay() {
+        guard let name = store.cluster.leaderName, let primary = fleet.server(named: name) else { return }
+        let (before, starts) = (disturbances, fleet[primary].starts)
+        after(Self.observation) {
+            self.fleet.advance(to: self.now)
+            let hasStayed =
+                self.store.cluster.leaderName == name && self.fleet.acceptsWrites(on: primary)
+                && self.fleet[primary].starts == starts
+            if self.disturbances == before, !hasStayed {
+                self.violate(.survivesRestore, "the restore of the DCS has demoted the healthy primary \(name)")
+            }
+        }
+    }
+}
