@@ -42,7 +42,7 @@ final class APIHandler: RequestHandler {
         guard let route = Route.find(request.method, request.path) else {
             return .errorPage(501, message: "Unsupported method ('\(request.method)')")
         }
-        guard route.access == .anybody else { return nil }
+        guard route.access == .anybody, request.header(PeerIdentity.header) == nil else { return nil }
         switch route.answer {
         case .atOnce(let answer): return request.cut(answer(self)(request))
         case .status(let answer):
@@ -52,7 +52,18 @@ final class APIHandler: RequestHandler {
         }
     }
 
+    /// A request that names another member or cluster as its recipient has no effect.
     func respond(_ request: ServerRequest) async -> ServerResponse {
+        guard let recipient = request.header(PeerIdentity.header) else { return await route(request) }
+        if let mismatch = PeerIdentity(headerValue: recipient).mismatch(with: status.current.identity) {
+            return .text(421, "the address belongs to \(mismatch)")
+        }
+        var response = await route(request)
+        response.headers.append((PeerIdentity.header, "confirmed"))
+        return response
+    }
+
+    private func route(_ request: ServerRequest) async -> ServerResponse {
         guard let route = Route.find(request.method, request.path) else { return .errorPage(501) }
         do throws(NotAnswered) { return request.cut(try await answer(route, request)) } catch {
             switch error {

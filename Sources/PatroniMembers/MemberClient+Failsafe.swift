@@ -29,8 +29,11 @@ extension MemberClient {
             // second.
             let attempt = min(deadline, time.now + max((deadline - time.now) / 2, .seconds(1)))
             do throws(HTTPFailure) {
-                return FailsafeReply.Answer(
-                    try await send(.post, to: member, "failsafe", body: notice.json, by: attempt))
+                let answer = try await send(.post, to: member, "failsafe", body: notice.json, by: attempt)
+                if answer.status == 200, let mismatch = await mismatch(in: answer, from: member, by: attempt) {
+                    throw Self.misdirected(mismatch)
+                }
+                return FailsafeReply.Answer(answer)
             } catch { why = "\(error)" }
             await time.sleep(until: min(deadline, time.now + .milliseconds(200)))
         }

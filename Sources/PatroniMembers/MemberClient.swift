@@ -13,12 +13,16 @@ package final class MemberClient: Peers {
     private let credentials: Mutex<Credentials?>
     private let transport: HTTPTransport
     private let logger: Logger?
+    /// The current identity of the member that sends the requests. Without one, recipients are not checked.
+    private let sender: @Sendable () -> PeerIdentity?
     let time: any TimeSource
 
     /// Throws when a certificate can't be used. Requests between members are always `insecure` (API-205).
     package init(
-        _ control: ControlSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil
+        _ control: ControlSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil,
+        sender: @escaping @Sendable () -> PeerIdentity? = { nil }
     ) throws(HTTPFailure) {
+        self.sender = sender
         credentials = Mutex(control.credentials)
         // A firewall can drop an idle connection without a reset. Only busy connections (heartbeats) are worth that risk.
         transport = try HTTPTransport(
@@ -59,17 +63,48 @@ package final class MemberClient: Peers {
 
     private func statusResponse(of name: MemberName, at url: String, by deadline: Moment) async -> HTTPAnswer? {
         do throws(HTTPFailure) {
-            return try await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20)
+            return try await statusResponse(at: url, from: name, by: deadline)
         } catch {
             if !Task.isCancelled { logger?.warning("could not get the status of member \"\(name)\": \(error)") }
             return nil
         }
     }
 
-    /// One request to a member: `endpoint` without a slash in front, such as `restart`.
+    /// Patroni and older builds do not check the recipient of a request, so the page itself is checked.
+    private func statusResponse(at url: String, from name: MemberName, by deadline: Moment) async throws(HTTPFailure)
+        -> HTTPAnswer
+    {
+        let answer = try await transport.send(request(.get, url), by: deadline, maximumBody: 1 << 20)
+        if let mismatch = mismatch(in: answer, expecting: name) { throw Self.misdirected(mismatch) }
+        return answer
+    }
+
+    private func mismatch(in answer: HTTPAnswer, expecting name: MemberName) -> String? {
+        answer.json.flatMap { sender()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
+    }
+
+    /// Why `answer` cannot be attributed to `member`, or nil if it can. Only an answer from Patroni or an older build
+    /// needs another request.
+    func mismatch(in answer: HTTPAnswer, from member: Member, by deadline: Moment) async -> String? {
+        guard sender() != nil, answer.header(PeerIdentity.header) == nil else { return nil }
+        let page = try? await send(.get, to: member, "patroni", by: min(deadline, time.now + .milliseconds(500)))
+        return page.flatMap { mismatch(in: $0, expecting: member.name) }
+    }
+
+    static func misdirected(_ mismatch: String) -> HTTPFailure { .cannotConnect("the address belongs to \(mismatch)") }
+
+    /// One request to a member: `endpoint` without a slash in front, such as `restart`. If the address belongs to another
+    /// member or cluster, the answer has status 421.
     package func send(
         _ method: HTTPRequest.Method, to member: Member, _ endpoint: String, body: JSONObject? = nil,
         by deadline: Moment
+    ) async throws(HTTPFailure) -> HTTPAnswer {
+        try await send(method, to: member, as: sender(), endpoint, body: body, by: deadline)
+    }
+
+    private func send(
+        _ method: HTTPRequest.Method, to member: Member, as sender: PeerIdentity?, _ endpoint: String,
+        body: JSONObject?, by deadline: Moment
     ) async throws(HTTPFailure) -> HTTPAnswer {
         guard let url = member.apiURL.flatMap(MemberURL.init) else {
             throw .cannotConnect("member \(member.name) has published no REST API address")
@@ -78,6 +113,7 @@ package final class MemberClient: Peers {
         if endpoint == "heartbeat" || endpoint == "failsafe" { request.isIdempotent = true }
         request.body = body.map { Array($0.text(.spaced).utf8) }
         if body != nil { request.headers.append(("Content-Type", "application/json")) }
+        if let sender { request.headers.append((PeerIdentity.header, sender.peer(named: member.name).headerValue)) }
         return try await transport.send(request, by: deadline)
     }
 
@@ -88,12 +124,16 @@ package final class MemberClient: Peers {
     /// Whether an agent answers at this member's address. Asked before this agent takes the same name (DCS-058).
     package func isAlive(_ member: Member, by deadline: Moment) async -> Bool {
         let deadline = min(deadline, time.now + .seconds(3))
-        return (try? await send(.get, to: member, "liveness", by: deadline)) != nil
+        guard let answer = try? await send(.get, to: member, "liveness", by: deadline), answer.status != 421 else {
+            return false
+        }
+        return await mismatch(in: answer, from: member, by: deadline) == nil
     }
 
     /// Sends a notice to the coordinator's `POST /citus`.
     package func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
-        let answer = try? await send(.post, to: coordinator, "citus", body: notice.json, by: deadline)
+        let answer = try? await send(
+            .post, to: coordinator, as: sender()?.inAnyGroup, "citus", body: notice.json, by: deadline)
         return answer?.status == 200
     }
 

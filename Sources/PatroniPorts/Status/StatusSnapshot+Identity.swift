@@ -1,0 +1,16 @@
+// The identity by which members check that an address belongs to the member that they expect.
+
+import PatroniCore
+
+extension StatusSnapshot {
+    /// During a major upgrade the members of one cluster have two system identifiers.
+    package var identity: PeerIdentity {
+        let cluster = cluster ?? lastCluster
+        return PeerIdentity(
+            scope: scope, name: name,
+            systemIdentifiers: [
+                systemIdentifier, cluster?.initialize.identifier, cluster?.upgrade?.oldIdentifier,
+                cluster?.upgrade?.newIdentifier,
+            ])
+    }
+}
