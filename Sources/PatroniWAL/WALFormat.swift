@@ -30,6 +30,8 @@ package struct WALFormat: Sendable, Hashable {
 package struct WALFileHeader: Sendable, Hashable {
     package var format: WALFormat
     package var timeline: Timeline
+    /// The LSN at which the file begins.
+    package var address: LSN
     package var systemIdentifier: UInt64
     package var segmentSize: UInt64
     package var pageSize: UInt64
@@ -44,7 +46,8 @@ package struct WALFileHeader: Sendable, Hashable {
         self.format = format
         let flags = cursor.next(UInt16.self)
         timeline = Timeline(cursor.next(UInt32.self))
-        cursor.skip(16)
+        address = LSN(cursor.next(UInt64.self))
+        cursor.skip(8)
         systemIdentifier = cursor.next(UInt64.self)
         segmentSize = UInt64(cursor.next(UInt32.self))
         pageSize = UInt64(cursor.next(UInt32.self))

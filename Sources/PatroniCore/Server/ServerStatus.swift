@@ -128,6 +128,9 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     package var replayedTimestamp: WallTime?
     /// The newest position of the upstream the receiver heard of.
     package var latestUpstreamEnd: LSN?
+    /// The end of the WAL in `pg_wal`, if that is beyond `replayed`. After a restart PostgreSQL reports no received LSN
+    /// until it has replayed this WAL, although it has already confirmed it to the primary.
+    package var endOfLocalWAL: LSN?
 
     package init(
         received: LSN?, replayed: LSN, replicationState: String? = nil, upstream: Endpoint? = nil,
@@ -142,7 +145,7 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
         self.latestUpstreamEnd = latestUpstreamEnd
     }
 
-    package var position: LSN { max(received ?? .zero, replayed) }
+    package var position: LSN { max(received ?? .zero, replayed, endOfLocalWAL ?? .zero) }
 }
 
 /// How PostgreSQL is stopped.

@@ -37,7 +37,7 @@ package struct ServerSummary: Sendable {
     package var isRunning: Bool { state == .running }
     package var standby: StandbyProgress? { answer?.standby }
     /// The position that a standby shows as received: without one, the replayed position (API-071).
-    package var received: LSN? { standby.map { progress in progress.received ?? progress.replayed } }
+    package var received: LSN? { standby.map { max($0.received ?? $0.replayed, $0.endOfLocalWAL ?? .zero) } }
     package var replayed: LSN { standby?.replayed ?? .zero }
 }
 

@@ -1,0 +1,85 @@
+// The WAL that a restarted replica has on disk and has not replayed yet.
+
+import PatroniCore
+import PatroniPlatform
+import PatroniWAL
+
+/// PostgreSQL starts its WAL receiver only after it has replayed everything in `pg_wal`. Until then it reports no received
+/// LSN, and the end of `pg_wal` does not move, so one scan per postmaster is enough.
+actor UnreplayedWAL {
+    private let directory: String
+    private let time: any TimeSource
+    private var scan: (postmasterStart: WallTime?, end: PendingAnswer<LSN>)?
+
+    init(dataDirectory: String, time: any TimeSource) {
+        directory = dataDirectory + "/pg_wal"
+        self.time = time
+    }
+
+    /// Adds the end of `pg_wal` to the status of a replica whose received LSN is unknown. While the scan is running, the
+    /// replica counts as starting, so that it does not vote with a lower LSN.
+    nonisolated func adding(to status: ServerStatus, by deadline: Moment) async -> ServerStatus {
+        guard var server = status.running, var progress = server.standby, let timeline = server.timeline,
+            progress.received == nil || server.refusal != nil && !progress.isStreaming
+        else { return status }
+        let pending = await end(from: progress.position, on: timeline, postmasterStart: server.postmasterStart)
+        guard let end = await pending.value(by: deadline, time: time) else { return .starting }
+        if end > progress.position { progress.endOfLocalWAL = end }
+        server.recovery = .standby(progress)
+        return .running(server)
+    }
+
+    private func end(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?) -> PendingAnswer<LSN> {
+        // Without the start time a finished scan might be that of an earlier postmaster.
+        if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.end.given == nil {
+            return scan.end
+        }
+        let end = PendingAnswer<LSN>()
+        scan = (postmasterStart, end)
+        Task { [directory] in
+            end.give(await offPool { Self.findEnd(in: directory, from: position, on: timeline) ?? position })
+        }
+        return end
+    }
+
+    /// The end of the last complete record that recovery would reach from `position`. Nil if there is none, or if the WAL
+    /// format is unknown. Blocking.
+    static func findEnd(in directory: String, from position: LSN, on timeline: Timeline) -> LSN? {
+        var candidates = [(timeline: timeline, start: position)]
+        // The receiver can have followed timeline switches that replay has not reached.
+        if let newest = HistoryFile.newest(in: directory),
+            let place = newest.history.rows.firstIndex(where: { $0.timeline == timeline && $0.switchpoint >= position })
+        {
+            let rows = newest.history.rows[place...]
+            let later = rows.dropFirst().map(\.timeline) + [newest.timeline]
+            candidates += zip(later, rows).map { (timeline: $0, start: $1.switchpoint) }
+        }
+        for (timeline, start) in candidates.reversed() {
+            guard let wal = try? WALFolder(directory, timelines: [timeline]) else { return nil }
+            if let end = findEnd(in: wal, from: start) { return end }
+        }
+        return nil
+    }
+
+    /// The receiver syncs each segment before it opens the next one, so only the last one can have a gap.
+    private static func findEnd(in wal: WALFolder, from position: LSN) -> LSN? {
+        let first = wal.segment(of: position)
+        var last = first
+        while isInUse(last + 1, in: wal) { last += 1 }
+        let firstPage = LSN(position.rawValue / wal.header.pageSize * wal.header.pageSize)
+        for segment in (first...last).reversed() {
+            guard var reader = WALReader(wal.header, wal, firstAfter: max(firstPage, wal.start(of: segment))),
+                reader.next() != nil
+            else { continue }
+            while reader.next() != nil {}
+            return reader.position
+        }
+        return nil
+    }
+
+    /// A recycled segment has its new name, but its first page still has the old address.
+    private static func isInUse(_ segment: UInt64, in wal: WALFolder) -> Bool {
+        let start = wal.start(of: segment)
+        return (try? WALFileHeader(wal.bytes(from: start, count: WALFileHeader.size)))?.address == start
+    }
+}

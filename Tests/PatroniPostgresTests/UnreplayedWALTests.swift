@@ -1,0 +1,48 @@
+// A replica that is restarted with WAL on disk that it has confirmed but not replayed.
+
+import PatroniCore
+import PatroniPlatform
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+@Suite("Unreplayed WAL", .fewAtATime) struct UnreplayedWALTests {
+    @Test func `a restarted replica reports the end of its pg_wal`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start()
+            let replica = try await TestServer(standbyOf: server)
+            do { try await restartWithBacklog(replica, of: server, postmaster) } catch { Issue.record(error) }
+            await replica.remove()
+        }
+    }
+
+    private func restartWithBacklog(_ replica: TestServer, of server: TestServer, _ primary: Postmaster) async throws {
+        let delay = [(name: "recovery_min_apply_delay", value: "1h")]
+        let first = try await replica.start(delay)
+        let (onPrimary, onReplica) = (Inspection(server.settings, .heartbeat), Inspection(replica.settings, .heartbeat))
+        for sql in ["CREATE TABLE public.t (n int)", "SELECT pg_switch_wal()", "INSERT INTO public.t VALUES (1)"] {
+            _ = try await onPrimary.query(sql, by: soon())
+        }
+        let committed = try await onPrimary.running(by: soon()).position
+        try await eventually("the replica has received the commit") {
+            try await onReplica.running(by: soon()).standby?.received ?? .zero >= committed
+        }
+        _ = await primary.stop(.immediate, by: soon())
+        _ = await first.stop(.immediate, by: soon())
+        _ = try await replica.start(delay)
+
+        let reported = try await onReplica.running(by: soon())
+        #expect(reported.standby?.received == nil)
+        #expect(reported.position < committed)
+        let status = await UnreplayedWAL(dataDirectory: replica.data, time: time).adding(
+            to: .running(reported), by: soon())
+        let position = try #require(status.running?.position)
+        #expect(position >= committed)
+
+        // The promotion replays exactly that WAL.
+        _ = try await onReplica.query("SELECT pg_promote()", by: soon())
+        let history = try #require(HistoryFile.read(Timeline(2), in: replica.data + "/pg_wal")?.history)
+        #expect(history.rows.last?.switchpoint == position)
+    }
+}
