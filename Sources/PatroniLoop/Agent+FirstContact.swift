@@ -19,6 +19,8 @@ extension Agent {
             let cluster = try await parts.store.readCluster(by: now + (patience ?? settings.retryTimeout))
             meet(cluster)
             if let twin = cluster.member(me), await parts.members.isAlive(twin, by: now + .seconds(3)) {
+                // The running agent reports the contender, and rewrites its key.
+                _ = await parts.store.publishMember(twin.contended(by: parts.instance).json, by: now + .seconds(1))
                 throw StoreFailure(.denied, Reason.nameIsTaken.text(me))
             }
         } catch {
@@ -34,8 +36,9 @@ extension Agent {
         return !isShuttingDown
     }
 
-    /// This agent's first view of the store.
-    private func meet(_ cluster: Cluster) {
+    /// Has an effect only for this agent's first view of the store.
+    func meet(_ cluster: Cluster) {
+        guard !storeSight.hasBeenMet else { return }
         storeSight.met()
         if cluster.leaderName == me { memory.formerAgentHasLed() }
     }

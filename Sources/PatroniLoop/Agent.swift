@@ -37,6 +37,8 @@ package actor Agent {
         package var leaseGuard: any LeaseGuard = Unguarded()
         /// Nil: this is no part of a Citus cluster.
         package var citus: CitusPart?
+        /// Distinguishes this process from other agents with the same member name.
+        package var instance = AgentInstance(id: "", origin: "", since: WallTime(microseconds: 0))
         /// Notifies people of what has happened.
         package var notifier: any Notifier = NoNotifier()
 
@@ -71,7 +73,7 @@ package actor Agent {
             if lease.claim != oldValue.claim { noteLease() }
         }
     }
-    var storeSight = StoreSight()
+    var storeSight: StoreSight
     var serverSight: ServerSight
     var jobs = JobRunner()
     var requests = OperatorRequests()
@@ -85,6 +87,7 @@ package actor Agent {
         self.configuration = configuration
         settings = configuration.cluster
         pace = TurnPace(at: parts.time.now)
+        storeSight = StoreSight(parts.instance)
         serverSight = ServerSight(at: parts.time.now)
         contact = LeaderContact(at: parts.time.now)
         lease.isPaused = settings.isPaused

@@ -14,7 +14,11 @@ extension MemberClient {
         guard let answer = try? await send(.post, to: member, "heartbeat", body: body, by: deadline) else { return nil }
         if answer.status == 409 { return answer.text == HeartbeatAnswer.sealedText ? .sealed : .refused }
         guard answer.status == 200 else {
-            return .failed("HTTP \(answer.status) \(answer.text.prefix(80).prefix { !$0.isNewline })")
+            return .failed("HTTP \(answer.status) \(answer.text.prefix(160).prefix { !$0.isNewline })")
+        }
+        // A build that publishes its instance also confirms the recipient, so this answer is from another server.
+        if member.instance != nil, answer.header(PeerIdentity.header) == nil {
+            return .failed("the server at this address has not confirmed its identity")
         }
         guard let text = answer.header(HeartbeatAnswer.promiseHeader), let promise = Int64(text) else { return nil }
         return .promised(.milliseconds(promise))

@@ -38,6 +38,7 @@ package enum Machine {
         return gethostname(&buffer, buffer.count - 1) == 0 ? String(cString: buffer) : "localhost"
     }
 
+    package static var randomNumber: UInt64 { .random(in: .min ... .max) }
     package static var processID: Int32 { getpid() }
     package static var parentProcessID: Int32 { getppid() }
     package static var threadID: Int32 { cplatform_gettid() }

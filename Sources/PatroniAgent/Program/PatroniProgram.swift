@@ -137,24 +137,28 @@ struct PatroniProgram: Sendable {
             store = try StoreFactory.make(
                 configuration: local, isControl: false, time: time, logger: Logger(label: "patroni.dcs"))
         } catch { throw StartFailure(error.description) }
-        let members: MemberClient
-        do throws(HTTPFailure) {
-            members = try MemberClient(local.control, time: time, logger: Logger(label: "patroni.api"))
-        } catch { throw StartFailure("ctl: \(error)") }
-        let database = LocalDatabase(
-            local, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
-            guards: guards)
         var first = StatusSnapshot(
             name: local.name, scope: local.scope, version: PatroniVersion.text, serverSeen: time.now,
             settings: configuration.cluster, nextTurn: time.now + configuration.cluster.loopWait)
         first.program = .own
+        let status = StatusHolder(first)
+        let members: MemberClient
+        do throws(HTTPFailure) {
+            members = try MemberClient(local.control, time: time, logger: Logger(label: "patroni.api")) {
+                status.current.identity
+            }
+        } catch { throw StartFailure("ctl: \(error)") }
+        let database = LocalDatabase(
+            local, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
+            guards: guards)
         let citus = try citusPart(database)
         var parts = Agent.Parts(
             time: time, store: HomeSeekingStore(store, of: local, time: time, logger: Logger(label: "patroni.dcs")),
             server: database, members: members, callbacks: database.callbacks,
-            logger: Logger(label: "patroni.ha"), status: StatusHolder(first),
+            logger: Logger(label: "patroni.ha"), status: status,
             host: RealHost(
                 reports: reports, access: .init(store: store, groups: citus?.groups, members: members)))
+        parts.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
         parts.citus = citus
         parts.leaseGuard = guards
         return parts

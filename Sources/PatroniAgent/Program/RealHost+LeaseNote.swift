@@ -10,7 +10,7 @@ extension RealHost {
     private static let knownBoot = Mutex<String?>(nil)
 
     /// The machine's boot ID. A note from before a restart of the machine doesn't count.
-    private static var boot: String? {
+    static var boot: String? {
         knownBoot.withLock { known in
             known = known ?? (try? FileReading.text("/proc/sys/kernel/random/boot_id"))?.filter { $0 != "\n" }
             return known

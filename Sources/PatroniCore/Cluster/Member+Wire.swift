@@ -26,6 +26,8 @@ extension Member {
         if isPaused { out["pause"] = true }
         out["guards"] = guards.map(JSON.string)
         out["sealing"] = sealing.map { .object($0.json) }
+        out["instance"] = instance?.json
+        out["contender"] = contender?.json
         return out
     }
 
@@ -67,6 +69,8 @@ extension Member {
         isPaused = object["pause"]?.bool ?? false
         guards = object["guards"]?.string
         sealing = object["sealing"]?.object.map { SealingNotice($0) }
+        instance = object["instance"].flatMap(AgentInstance.init(json:))
+        contender = object["contender"].flatMap(AgentInstance.init(json:))
     }
 
     private mutating func readLegacyURL(_ text: String) {

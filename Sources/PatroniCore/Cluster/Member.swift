@@ -32,6 +32,10 @@ package struct Member: Sendable, Hashable, Codable {
     package var guards: String?
     /// What the member reports about a silent leader; nil: it takes no part in sealed failover.
     package var sealing: SealingNotice?
+    /// The agent process that published this key; nil for Patroni and older builds.
+    package var instance: AgentInstance?
+    /// Another agent process with the same name, which has found this key.
+    package var contender: AgentInstance?
 
     package init(name: MemberName) { self.name = name }
 

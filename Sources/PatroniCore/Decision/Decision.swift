@@ -56,6 +56,10 @@ package enum Action: Sendable, Hashable, Codable {
     case seal(Seal)
     /// Replace the leader in `/sync`, and take the leader key with it.
     case takeOver
+    /// Take the leader lock back from the member that holds it in a restored DCS.
+    case reclaimLeaderKey
+    /// Rewrite `/sync` and the timeline claim in a restored DCS.
+    case repairRestoredKeys
     case begin(Job)
     /// End the job that is under way and everything it started.
     case cancelJob

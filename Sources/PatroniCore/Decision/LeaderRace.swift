@@ -4,7 +4,10 @@ enum LeaderRace {
     static let table = RuleTable(
         "leader-race", "No member holds the leader key, and PostgreSQL answers.",
         when: { $0.isUnlocked && $0.running != nil },
-        outcome + eligibility + RaceUnderFailsafe.rules + RaceOnRequest.rules + RaceComparison.rules)
+        [
+            outcome, eligibility, RaceUnderFailsafe.rules, RestoredDCS.electionRules, RaceOnRequest.rules,
+            [UnrecordedTimeline.rule], RaceComparison.rules,
+        ].flatMap(\.self))
 
     /// Rules for the store's answer to the request for the leader key.
     private static let outcome: [Rule] = [
@@ -139,7 +142,10 @@ enum LeaderRace {
         },
         Rule("not-synchronous", "Only synchronous standbys are known to have every acknowledged commit (HA-093).") {
             now in
-            guard now.isOutsideSync, now.settings.synchronousMode == .on, !isManualFailoverToUs(now) else { return nil }
+            // After a restore of the DCS, `unconfirmed-after-restore` takes the place of this rule.
+            guard now.isOutsideSync, now.settings.synchronousMode == .on, !isManualFailoverToUs(now),
+                now.observation.rollback == nil
+            else { return nil }
             return .settled(.notSynchronous, again: .seconds(1))
         },
     ]

@@ -48,6 +48,8 @@ package struct Memory: Sendable, Hashable, Codable {
     /// The postmaster is from the time of an agent that held the leader key, and may have been told to promote. Nil:
     /// nothing has shown it or ruled it out.
     package private(set) var mayInheritPromotion: Bool?
+    /// The leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a primary.
+    package private(set) var isLockUnverified: Bool?
     private var wasRunning = false
     private var wasPaused = false
 
@@ -120,7 +122,10 @@ package enum JobOutcome: Sendable, Hashable, Codable {
 extension Memory {
     /// Takes in what one look shows. Looking twice changes nothing.
     package mutating func look(at now: Observation) {
-        if case .cluster(let cluster) = now.store { noteLeader(of: cluster, now) }
+        if case .cluster(let cluster) = now.store {
+            noteLeader(of: cluster, now)
+            noteOwnLock(in: cluster, now)
+        }
         // The agent has not watched what the operator did in maintenance mode. So the WAL is compared again, even if nothing
         // seems to have changed (HA-021, HA-175, HA-413).
         if wasPaused, !now.settings.isPaused { divergence = .unchecked }
@@ -226,8 +231,17 @@ extension Memory {
         followed = seen
     }
 
+    private mutating func noteOwnLock(in cluster: Cluster, _ now: Observation) {
+        if cluster.leaderName != now.me || now.server.isPrimary || now.settings.isStandbyCluster {
+            isLockUnverified = nil
+        } else if !now.lease.isValid(at: now.now), bootstrap == .notOurs {
+            isLockUnverified = true
+        }
+    }
+
     /// Takes in the beginning of a job.
     package mutating func began(_ job: Job, at now: Moment) {
+        if job == .promote || job == .start(.primary) { isLockUnverified = nil }
         switch job {
         case .bootstrap, .bootstrapStandbyLeader: bootstrap = .running
         case .demote: bootstrap = .notOurs

@@ -32,6 +32,10 @@ package struct Observation: Sendable, Hashable, Codable {
     package var isShuttingDown: Bool
     package var failsafe: FailsafeView
     package var sealing = SealingView()
+    /// Set while another agent has this member's name, or might have.
+    package var nameConflict: NameConflict?
+    /// Set from a restore of the DCS until a leader has rewritten its keys.
+    package var rollback: DCSRollback?
     /// True if the running postmaster received a promotion request and has not been seen as a primary since.
     package var hasPromotionRequest: Bool?
     /// Since when the agent has kept PostgreSQL suspended.

@@ -20,6 +20,8 @@ enum SealedFailover {
         guard let cluster = now.cluster, let leader = now.leader, !now.holdsLeaderKey || now.facts.acquisition != nil,
             now.job == nil, now.running?.standby != nil
         else { return false }
+        // A restored list can name replicas that lack acknowledged commits.
+        guard now.observation.rollback == nil else { return false }
         if now.isSealed || now.did(.takeOver) { return true }
         guard now.observation.sealing.missed == leader else { return false }
         if now.settings.takeoverKey == .successors {

@@ -82,7 +82,8 @@ package struct SynchronousReplication: Sendable, Hashable {
     private var countedVotes = false
     /// How far the standbys' confirmations get.
     package private(set) var progress = ConfirmationProgress()
-    private var lastWritten: KeyVersion?
+    /// An older view is ignored. If the DCS itself has gone back in time, the agent starts with a new value of this type.
+    package private(set) var lastWritten: KeyVersion?
     /// Something was written since the beginning.
     package private(set) var hasTried = false
     /// As a standby: should this member be promoted, its very first commit waits.

@@ -41,7 +41,7 @@ extension Rehearsal {
     mutating func perform(_ action: Action, _ index: Int) -> Learned {
         let reachesStore = isStoreThere && players[index].isThere
         switch action {
-        case .renewLeaderKey, .acquireLeaderKey, .takeOver:
+        case .renewLeaderKey, .acquireLeaderKey, .takeOver, .reclaimLeaderKey:
             if !reachesStore { return .leaderKey(action, .unknown(Self.silence), players[index].lease) }
             return leaderKey(action, index)
         case .begin(let job):
@@ -60,7 +60,7 @@ extension Rehearsal {
         case .announce, .assume, .recordHistory, .resumeReplay: return .done(action)
         case .releaseLeaderKey: release(index)
         case .clearFailoverRequest: if reachesStore { store.failover = nil }
-        case .claimInitialize, .writeInitialize, .cancelInitialize, .restoreConfiguration: break
+        case .claimInitialize, .writeInitialize, .cancelInitialize, .restoreConfiguration, .repairRestoredKeys: break
         }
         return .written(action, reachesStore ? .written(nil) : .unknown(Self.silence))
     }

@@ -65,7 +65,8 @@ extension TurnRecord {
         case .liveness(.seen(let sign, _)): "checked PostgreSQL again, last sign of life: \(sign.text)"
         case .upstream(.asWanted): nil
         case .upstream: "the recovery settings have to change"
-        case .leaderKey(.acquireLeaderKey, let outcome, _): "the leader key: \(outcome.words)"
+        case .leaderKey(.acquireLeaderKey, let outcome, _), .leaderKey(.reclaimLeaderKey, let outcome, _):
+            "the leader key: \(outcome.words)"
         case .leaderKey(.takeOver, let outcome, _): "/sync and the leader key: \(outcome.words)"
         case .leaderKey(_, let outcome, _): "renewing the leader key: \(outcome.words)"
         case .written(let action, .written): action.words
@@ -237,6 +238,8 @@ extension Action {
         case .resumeReplay: "looked whether PostgreSQL waits for higher settings before it goes on replaying"
         case .leaveUpstream: "ended the WAL receiver"
         case .seal(let seal): "sealed against \(seal.leader): nothing more is received from it"
+        case .reclaimLeaderKey: "reclaimed the leader lock"
+        case .repairRestoredKeys: "rewrote /sync and the timeline claim in the restored DCS"
         case .takeOver: "asked for the key of the silent leader"
         }
     }

@@ -41,7 +41,7 @@ extension Agent {
         let member = member()
         // A primary whose lease runs out must not lose time here.
         let deadline = min(now + min(settings.retryTimeout, .seconds(3)), storeDeadline())
-        async let published = parts.store.publishMember(member.json, by: deadline)
+        async let published = publish(member, by: deadline)
         if lease.isValid(at: now), let position = leaderPosition {
             let status = leaderStatus(position)
             if case .unknown(let failure) = await parts.store.writeStatus(status, by: deadline) {

@@ -29,6 +29,7 @@ extension Agent {
         snapshot.conditions = look.conditions
         snapshot.sealing = contact.counts
         snapshot.neighbours = contact.citus.neighbours
+        snapshot.duplicateWarning = duplicateWarning
         snapshot.loss = journal.loss
         snapshot.lastCluster = storeSight.lastClusterWithLeader
         let backlog = parts.host.logBacklog

@@ -273,7 +273,7 @@ extension Agent {
         let end = now + settings.loopWait * 2
         log.info("asking the leader to choose another synchronous standby")
         while now < end {
-            let outcome = await parts.store.publishMember(member().json, by: now + settings.retryTimeout)
+            let outcome = await publish(member(), by: now + settings.retryTimeout)
             guard outcome.isWritten, let seen = try? await parts.store.readCluster(by: now + settings.retryTimeout)
             else { return log.warning("the store does not answer, stopping without being released") }
             if !isWaitedFor(seen) { return }

@@ -10,6 +10,10 @@ extension Agent {
     func perform(_ action: Action, because reason: Reason) async -> Learned {
         switch action {
         case .renewLeaderKey, .acquireLeaderKey, .takeOver: return await leaderKey(action)
+        case .reclaimLeaderKey:
+            log.warning("\(reason.text(me))")
+            return await leaderKey(action)
+        case .repairRestoredKeys: return .written(action, await repairRestoredKeys())
         case .seal(let seal):
             log.warning("\(reason.text(me))")
             await self.seal(seal)
@@ -69,7 +73,7 @@ extension Agent {
     /// `reports`: the leader's position goes along; false when this turn's look at PostgreSQL is an old one.
     func leaderKey(_ action: Action, reports: Bool = true) async -> Learned {
         let asked =
-            action == .renewLeaderKey
+            action == .renewLeaderKey || action == .reclaimLeaderKey
             ? lease.askForKey(at: now, me: me) : lease.race(by: cluster, at: now, me: me)
         guard let question = asked else {
             let promised = lease.isReleasing ? nil : lease.promisedLeader(at: now, me: me)
@@ -85,14 +89,18 @@ extension Agent {
         if let takeover {
             log.warning("replacing \(cluster?.leader?.name.text ?? "nobody") by \(takeover.text)")
         }
-        let request = Task { [store = parts.store] in
+        let request = Task { [store = parts.store, cluster, me] in
+            if action == .reclaimLeaderKey {
+                return await Self.reclaimLock(in: store, seen: cluster, as: me, by: deadline)
+            }
             if let takeover { return await takeover.send(to: store, by: deadline) }
             if action == .acquireLeaderKey { return await store.acquireLeader(by: deadline) }
             return await store.renewLeader(reporting: report, by: deadline)
         }
         storeSight.ask(request)
-        let answer = await request.value
+        var answer = await request.value
         storeSight.ask(nil)
+        if action == .renewLeaderKey { answer = await excusingRollback(answer) }
         // If the lease was given up meanwhile, the answer doesn't count.
         guard let outcome = lease.learn(answer, of: question, ttl: ttl) else {
             return .leaderKey(action, .lostTo(nil), .none)

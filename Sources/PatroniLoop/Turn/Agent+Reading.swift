@@ -6,6 +6,17 @@ import PatroniPorts
 
 extension Agent {
     func readStore(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+        let (known, asked) = (knownDCSState, now)
+        var view = try await readView(by: deadline)
+        if known.isAhead(of: view) {
+            view = try await parts.store.readNewest(by: deadline)
+            if known.isAhead(of: view) { recordRollback(to: view, asked: asked) }
+        }
+        storeSight.rollbacks.observe(view, me: me, at: now, ttl: settings.ttl)
+        return view
+    }
+
+    private func readView(by deadline: Moment) async throws(StoreFailure) -> Cluster {
         // After a silence of the store, in a race and during a promotion the watched copy is not enough.
         if cluster != nil, lease.race == nil, job?.job != .promote {
             let copy = try await parts.store.readCluster(by: deadline)

@@ -9,12 +9,16 @@ struct StoreSight: Sendable {
     private(set) var cluster: Cluster?
     private(set) var lastClusterWithLeader: Cluster?
     private(set) var lastSeen: WallTime?
-    /// The store has answered, and no other agent runs under this member's name.
+    /// The store has answered at least once.
     private(set) var hasBeenMet = false
     /// The request about the leader key that is under way.
     private(set) var keyRequest: Task<LeaderKeyAnswer, Never>?
     /// The slots of absent members that this leader keeps.
     var retainedSlots = RetainedSlots()
+    var duplicates: DuplicateDetector
+    var rollbacks = RollbackDetector()
+
+    init(_ instance: AgentInstance) { duplicates = DuplicateDetector(instance) }
 
     mutating func see(_ cluster: Cluster, at time: WallTime) {
         self.cluster = cluster
@@ -36,12 +40,20 @@ struct StoreSight: Sendable {
         if cluster?.leader?.name == name { cluster?.leader = nil }
     }
 
-    mutating func claimed(_ timeline: Timeline) { cluster?.claimedTimeline = timeline }
+    mutating func claimed(_ timeline: Timeline) {
+        cluster?.claimedTimeline = timeline
+        rollbacks.recordClaim(timeline)
+    }
 
-    mutating func wrote(_ successors: TakeoverList) { cluster?.successors = successors }
+    mutating func wrote(_ successors: TakeoverList) {
+        cluster?.successors = successors
+        rollbacks.recordWrite(successors)
+    }
 
     mutating func wrote(_ sync: SyncState, version: KeyVersion?) {
+        var sync = sync
+        sync.version = version
         cluster?.sync = sync
-        cluster?.sync.version = version
+        rollbacks.recordWrite(sync)
     }
 }

@@ -63,6 +63,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var neighbours: [Member] = []
     /// What this member had alone when its data were last thrown away.
     package var loss: LostTail?
+    /// Set if another agent has recently used this member's name.
+    package var duplicateWarning: String?
     /// The last cluster with a leader that was read, however long ago.
     package var lastCluster: Cluster?
 

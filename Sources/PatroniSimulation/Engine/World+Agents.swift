@@ -30,6 +30,8 @@ extension World {
             host: SimulatedHost(world: self, life: life.number))
         parts.witness = Witness(world: self, life: life.number)
         parts.rules = plan.rules
+        parts.instance = AgentInstance(
+            id: "\(life.number)", origin: "\(index).\(members[index].boots)", since: time.wallTime)
         parts.leaseGuard = SimulatedGuard(world: self, life: life.number)
         if let spoil = plan.spoil {
             parts.store = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)

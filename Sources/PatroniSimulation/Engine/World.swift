@@ -58,6 +58,7 @@ final class World: @unchecked Sendable {
         let names = plan.members.indices.map(SimulatedMember.name) + (plan.hasRemote ? [RemoteSite.name] : [])
         var settings = ModelSettings()
         if plan.isIdle { settings.writeRate = 0 }
+        settings.scansLocalWAL = plan.spoil != .votesWithReplayedLSN
         fleet = ModelFleet(names.map { ($0, Endpoint(host: $0.text, port: 5432)) }, settings: settings)
         members = plan.members.indices.map { SimulatedMember($0, plan.members[$0]) }
         checks = Checks(members: plan.members.count)

@@ -113,10 +113,15 @@ enum Spoil: Sendable, Equatable {
     case missesFoundServer
     /// A leader trusts the one store server that answers it, whatever the majority says.
     case hearsOneServer
+    /// Whatever answers at a member's address counts as that member.
+    case trustsAnyAddress
+    /// A restarted replica reports its replayed LSN, although it has more WAL on disk.
+    case votesWithReplayedLSN
 }
 
 extension Mutation {
-    package static let all: [Mutation] = race + leading + synchronous + sealing + successors + paused + coming + store
+    package static let all: [Mutation] =
+        race + leading + synchronous + sealing + successors + paused + coming + store + incidents
 
     /// Mistakes that no known history shows: either another mechanism makes up for them, or no history hits the moment at
     /// which they do harm. They prove nothing.

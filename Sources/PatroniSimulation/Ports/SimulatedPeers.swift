@@ -108,7 +108,17 @@ struct SimulatedPeers: Peers {
 
     /// Whether replicas of another cluster, with the same member names, receive the requests and answer them.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
-        guard world.members[own.member].reachesOtherCluster else { return false }
+        guard world.members[own.member].reachesOtherCluster, let sender = own.agent?.parts.status.current.identity
+        else {
+            return false
+        }
+        // The other cluster differs in its scope or only in its system identifier.
+        let scope = world.plan.seed % 8 < 4 ? "model" : "other"
+        let isMisdirected = names.allSatisfy { name in
+            let other = PeerIdentity(scope: scope, name: name, systemIdentifiers: [SystemIdentifier("9999999999")])
+            return PeerIdentity(headerValue: sender.peer(named: name).headerValue).mismatch(with: other) != nil
+        }
+        if isMisdirected, world.plan.spoil != .trustsAnyAddress { return false }
         await world.pass(own, .milliseconds(1))
         return true
     }

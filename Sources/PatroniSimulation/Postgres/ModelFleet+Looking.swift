@@ -38,10 +38,14 @@ extension ModelFleet {
         let upstream = server.receiver.connection == nil ? nil : server.upstream?.index
         let replayed =
             server.phase == .standby ? min(files.replayed, server.replayStalledAt ?? LSN(.max)) : files.replayed
-        return StandbyProgress(
+        var progress = StandbyProgress(
             received: server.receiver.hasReceived || upstream != nil ? files.log.end : nil, replayed: replayed,
             replicationState: upstream == nil ? nil : "streaming", upstream: upstream.map { servers[$0].endpoint },
             latestUpstreamEnd: upstream.map { servers[$0].track.position(at: now - link($0, index).latency) })
+        if settings.scansLocalWAL, progress.received == nil, files.log.end > replayed {
+            progress.endOfLocalWAL = files.log.end
+        }
+        return progress
     }
 
     /// A promotion replays all WAL, whether or not replay was stalled.

@@ -24,6 +24,8 @@ package struct ModelSettings: Sendable {
     /// wal_keep_size.
     package var keptLog: UInt64 = 128 << 20
     package var version = 150_018
+    /// The status of a replica without a received LSN includes the end of its `pg_wal`.
+    package var scansLocalWAL = true
 
     package init() {}
 }

@@ -16,7 +16,7 @@ enum EveryRule {
         + NotAnsweringTests.rows + PausedReplayTests.rows + LeaderRaceTests.rows + RaceOnRequestTests.rows
         + SynchronousRaceTests.rows
         + HoldingTheLockTests.rows + FollowingTests.rows + SealedFailoverTests.rows + SuccessorsTests.rows
-        + UpgradingTests.rows + SuspensionTests.rows
+        + DuplicateMemberTests.rows + RestoredDCSTests.rows + UpgradingTests.rows + SuspensionTests.rows
 
     static let names: [String] = Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } }
 

@@ -185,7 +185,8 @@ struct ModelCluster {
             if case .starting = members[index].server { members[index].server = .stopped }
             members[index].nextTurn = now
             return .done(action)
-        case .takeOver: return .leaderKey(action, .lostTo(nil), .none)
+        case .takeOver, .reclaimLeaderKey: return .leaderKey(action, .lostTo(nil), .none)
+        case .repairRestoredKeys: break
         case .announce, .assume, .recordHistory, .resumeReplay, .seal, .leaveUpstream:
             if action == .recordHistory { recordHistory(member) }
             return .done(action)

@@ -28,6 +28,7 @@ struct World: Sendable, Hashable {
         switch decision {
         case .ask(.whoHears): return .hearing(hearing)
         case .act(.takeOver, _): return .leaderKey(.takeOver, acquisition, lease(acquisition))
+        case .act(.reclaimLeaderKey, _): return .leaderKey(.reclaimLeaderKey, acquisition, lease(acquisition))
         case .ask(.statusOfPeers): return .peers(peers.filter { $0.name != now.me })
         case .ask(.upstream): return .upstream(upstream)
         case .ask(.failsafe):

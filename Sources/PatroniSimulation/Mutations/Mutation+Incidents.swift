@@ -1,0 +1,21 @@
+// Mistakes that only a cloned host, a reused address, a restored DCS or a restart with unreplayed WAL reveals.
+
+extension Mutation {
+    static let incidents: [Mutation] = [
+        Mutation(
+            "clone-takes-the-lock", "An agent uses any leader lock that has its name.", .incidents, [.oneWriter],
+            within: 200,
+            .withoutRules(
+                Set(["exit", "job", "stop-primary", "start-read-only", "wait"].map { "duplicate-member/\($0)" }))),
+        Mutation(
+            "trusts-any-address", "Whatever answers at a member's address counts as that member.", .incidents,
+            [.oneWriter], within: 200, .spoil(.trustsAnyAddress)),
+        Mutation(
+            "believes-restored-lock", "A primary steps down for the holder of a restored leader lock.", .incidents,
+            [.survivesRestore], within: 1000, .withoutRules(["restored-dcs/reclaim"])),
+        Mutation(
+            "votes-with-replayed-lsn", "A restarted replica votes without the WAL that it has not replayed.",
+            .incidents,
+            [.noLostCommits], within: 200, .spoil(.votesWithReplayedLSN)),
+    ]
+}

@@ -1,0 +1,128 @@
+// Two agents with one member name: how they detect each other, and what the duplicate does.
+
+import Testing
+
+@testable import PatroniCore
+
+@Suite("Duplicate members") struct DuplicateMemberTests {
+    private static let waiting = Observation.crashedPrimary.noLease.with { $0.nameConflict = .lockHeldByOtherAgent }
+
+    static let rows: [Row] = [
+        Row(
+            "a proven duplicate exits", .standby.with { $0.nameConflict = .duplicate }, fires: "duplicate-member/exit",
+            then: .halts(.nameIsTaken)),
+        Row(
+            "a copy of the primary's data is started read-only", waiting, fires: "duplicate-member/start-read-only",
+            then: .begins(.start(.standby(.nobody)))),
+        Row(
+            "a copy that was started as a primary is stopped", waiting.server(.primary()),
+            fires: "duplicate-member/stop-primary", then: .begins(.demote(.immediateWithoutKey))),
+        Row(
+            "a start is not begun twice", waiting.busy(.start(.standby(.nobody))), fires: "duplicate-member/job",
+            then: .settles(.jobInProgress(.start(.standby(.nobody))))),
+        Row(
+            "a running copy is not promoted", waiting.server(.standby()), fires: "duplicate-member/wait",
+            then: .settles(.lockHeldByOtherAgent)),
+    ]
+
+    @Test(arguments: rows) func decides(_ row: Row) { row.check() }
+
+    @Test func `the lock of another agent is never renewed`() {
+        let decisions = Transcript.of(Self.waiting.server(.standby())).decisions
+        #expect(!decisions.contains { if case .act(.renewLeaderKey, _) = $0 { true } else { false } })
+    }
+
+    /// One agent that reads and writes the member key of alpha.
+    private struct Process {
+        var detector: DuplicateDetector
+        var member = Member.replica("alpha")
+        var claimsLock = false
+
+        init(_ id: String, origin: String, startedAt seconds: Int = 0, server: ServerStatus = .stopped) {
+            detector = DuplicateDetector(AgentInstance(id: id, origin: origin, since: .noon + .seconds(seconds)))
+            detector.recordFirstStatus(server)
+        }
+
+        mutating func cycle(_ cluster: inout Cluster, at seconds: Int = 0) {
+            detector.observe(
+                cluster, me: "alpha", claimsLock: claimsLock, at: .start + .seconds(seconds), ttl: .seconds(30))
+            guard let value = detector.publication(of: member, over: cluster.member("alpha")) else { return }
+            cluster.change("alpha") { $0 = Member(name: "alpha", stored: value.json.text()) }
+            detector.recordWrite()
+        }
+    }
+
+    private func leader(in cluster: inout Cluster) -> Process {
+        var original = Process("1", origin: "host", server: .primary())
+        (original.member, original.claimsLock) = (.primary("alpha"), true)
+        original.cycle(&cluster)
+        return original
+    }
+
+    @Test func `a clone of the leader keeps the leader's addresses, is reported, and exits`() {
+        var cluster = Cluster.healthy
+        var original = leader(in: &cluster)
+        var clone = Process("2", origin: "clone", startedAt: 100)
+        clone.member.connectionURL = "postgres://clone:5432/postgres"
+        clone.cycle(&cluster)
+        #expect(clone.detector.conflict == .lockHeldByOtherAgent)
+        #expect(cluster.member("alpha")?.connectionURL == original.member.connectionURL)
+        for _ in 1...2 {
+            original.cycle(&cluster)
+            clone.cycle(&cluster)
+        }
+        #expect(clone.detector.conflict == .duplicate && clone.detector.report?.instance?.id == "1")
+        #expect(original.detector.conflict == nil && original.detector.report?.instance?.id == "2")
+    }
+
+    @Test(arguments: [100, -3600]) func `the clone of a replica exits, whatever its clock shows`(startedAt: Int) {
+        var cluster = Cluster.healthy
+        cluster.leader = Leader(name: "beta")
+        var (original, clone) = (Process("9", origin: "host"), Process("2", origin: "clone", startedAt: startedAt))
+        for _ in 1...4 {
+            original.cycle(&cluster)
+            clone.cycle(&cluster)
+        }
+        #expect(clone.detector.conflict == .duplicate)
+        #expect(original.detector.conflict == nil && original.detector.report?.instance?.id == "2")
+    }
+
+    @Test func `a restarted agent takes over its predecessor's lock and seniority`() {
+        var cluster = Cluster.healthy
+        _ = leader(in: &cluster)
+        var next = Process("3", origin: "host", startedAt: 500)
+        next.cycle(&cluster)
+        #expect(next.detector.conflict == nil)
+        #expect(next.detector.own.since < .noon + .seconds(1))
+    }
+
+    @Test func `after a reboot the agent waits until the lock has expired`() {
+        var cluster = Cluster.healthy
+        _ = leader(in: &cluster)
+        var next = Process("3", origin: "rebooted", startedAt: 500)
+        for second in 1...20 { next.cycle(&cluster, at: second) }
+        #expect(next.detector.conflict == .lockHeldByOtherAgent && next.detector.report == nil)
+        cluster.leader = nil
+        next.cycle(&cluster, at: 21)
+        #expect(next.detector.conflict == nil && cluster.member("alpha")?.instance?.id == "3")
+    }
+
+    @Test(arguments: [ServerStatus.primary(), .stopped])
+    func `the lock of Patroni is taken over only if its postmaster runs here`(server: ServerStatus) {
+        var cluster = Cluster.healthy
+        var next = Process("3", origin: "host", server: server)
+        next.cycle(&cluster)
+        #expect(next.detector.conflict == (server == .stopped ? .lockHeldByOtherAgent : nil))
+    }
+
+    @Test func `single returns of an old member key prove nothing`() {
+        var cluster = Cluster.healthy
+        let backup = cluster
+        var original = leader(in: &cluster)
+        for second in [10, 100, 200] {
+            cluster = backup
+            original.cycle(&cluster, at: second)
+        }
+        #expect(original.detector.conflict == nil && original.detector.report == nil)
+    }
+}

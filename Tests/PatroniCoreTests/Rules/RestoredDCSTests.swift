@@ -1,0 +1,147 @@
+// A DCS that was restored or re-created, and a leader lock that this agent has not won.
+
+import Testing
+
+@testable import PatroniCore
+
+extension Observation {
+    /// alpha was the leader and gamma its synchronous standby. The restored DCS has the leader beta.
+    fileprivate func restored(_ change: (inout DCSRollback) -> Void = { _ in }) -> Observation {
+        var rollback = DCSRollback(formerSync: SyncState(leader: "alpha", standbys: ["gamma"]))
+        (rollback.formerLeader, rollback.staleLeader) = ("alpha", "beta")
+        if me == "alpha" { rollback.reclaimDeadline = .start + .seconds(10) }
+        change(&rollback)
+        return with { $0.rollback = rollback }.settings { $0.synchronousMode = .on }
+    }
+
+    fileprivate func listing(_ leader: MemberName, _ standby: MemberName) -> Observation {
+        settings { $0.synchronousMode = .on }.cluster { $0.sync = SyncState(leader: leader, standbys: [standby]) }
+    }
+}
+
+@Suite("A restored DCS") struct RestoredDCSTests {
+    private static let replaced = Observation.primary.cluster { $0.leader = Leader(name: "beta") }
+    private static let election = Observation.standby.server(.standby(streaming: false)).unlocked
+    private static let holder = Observation.standby.ledBy("beta")
+    private static let newer = PeerStatus.standby("gamma", at: 200, timeline: 2).with { $0.systemIdentifier = .ours }
+
+    static let rows: [Row] = leaderRows + electionRows + lockRows
+
+    private static let leaderRows: [Row] = [
+        Row(
+            "the primary takes its lock back", replaced.restored(), fires: "restored-dcs/reclaim",
+            doing: [.reclaimLeaderKey, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
+        Row(
+            "but not after its lease", replaced.restored { $0.reclaimDeadline = .start },
+            fires: "following/second-primary",
+            then: .begins(.demote(.immediateWithoutKey))),
+        Row(
+            "and not from a member that has acquired it since", replaced.restored { $0.staleLeader = "gamma" },
+            fires: "following/second-primary", then: .begins(.demote(.immediateWithoutKey))),
+        Row(
+            "a leader that still has its lock repairs its keys", .primary.restored(), fires: "restored-dcs/repair",
+            doing: [.repairRestoredKeys], then: .settles(.leading)),
+    ]
+
+    private static let electionRows: [Row] = [
+        Row(
+            "the former leader can still have a lease", election.restored { $0.formerLeaseEnd = .start + .seconds(9) },
+            fires: "leader-race/former-lease", then: .settles(.waitingAfterRestore("alpha", left: .seconds(9)))),
+        Row(
+            "the forgotten history had a newer timeline", election.restored { $0.formerTimeline = Timeline(2) },
+            fires: "leader-race/former-timeline",
+            then: .settles(.olderTimeline(own: Timeline(1), recorded: Timeline(2)))),
+        Row(
+            "a member outside the restored /sync is ahead", election.restored().listing("alpha", "beta"),
+            world: { $0.peers = [.standby("gamma", at: 200)] }, fires: "leader-race/ahead-after-restore",
+            then: .settles(.peerIsAhead("gamma"))),
+        Row(
+            "an asynchronous replica does not become eligible when /sync vanishes", election.restored(),
+            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/unconfirmed-after-restore",
+            then: .settles(.unconfirmedAfterRestore(["alpha", "gamma"]))),
+        Row(
+            "unless it has all WAL of the synchronous standby", election.restored(),
+            fires: "leader-race/ask-after-restore", doing: [.acquireLeaderKey, .repairRestoredKeys],
+            then: .settles(.repairingRestoredKeys)),
+        Row(
+            "or an operator chooses it", election.restored().asked(.failover(to: "beta")),
+            world: { $0.peers = [.silent("alpha"), .silent("gamma")] }, fires: "leader-race/we-are-the-candidate",
+            doing: [.acquireLeaderKey, .repairRestoredKeys], then: .settles(.repairingRestoredKeys)),
+        Row(
+            "an agent that started after the restore finds a timeline that the DCS lacks",
+            election.listing("alpha", "beta"), world: { $0.peers = [newer] }, fires: "leader-race/unrecorded-timeline",
+            then: .settles(.peerIsAhead("gamma"))),
+    ]
+
+    private static let lockRows: [Row] = [
+        Row(
+            "a replica releases the lock that a restore has given it", holder.restored(),
+            fires: "unverified-lock/restored", doing: [.releaseLeaderKey], then: .settles(.releasedRestoredLock)),
+        Row(
+            "a lock that it has not won does not make it a second primary", holder,
+            world: { $0.peers = [.primary("alpha")] }, fires: "unverified-lock/not-eligible",
+            doing: [.releaseLeaderKey],
+            then: .settles(.releasedUnverifiedLock(.primaryElsewhere("alpha")))),
+        Row(
+            "nor the leader while a member outside /sync has a newer timeline", holder.listing("beta", "alpha"),
+            world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderKey],
+            then: .settles(.releasedUnverifiedLock(.behind("gamma", ByteCount(100))))),
+        Row(
+            "a stopped former primary is not restarted after it was replaced", .crashedPrimary.noLease,
+            world: { $0.peers = [newer] }, fires: "unverified-lock/not-eligible", doing: [.releaseLeaderKey],
+            then: .settles(.releasedUnverifiedLock(.olderTimeline(Timeline(1))))),
+        Row("if no member is ahead, it is promoted", holder, fires: "unverified-lock/ask", then: .begins(.promote)),
+    ]
+
+    @Test(arguments: rows) func decides(_ row: Row) { row.check() }
+
+    // MARK: detection
+
+    private static func view(leader: MemberName?, sync standby: MemberName?, version: Int64, timeline: UInt32 = 1)
+        -> Cluster
+    {
+        var cluster = Cluster.healthy
+        cluster.leader = leader.map { Leader(name: $0) }
+        cluster.sync = standby.map { SyncState(leader: leader, standbys: [$0], version: KeyVersion(version)) } ?? .none
+        cluster.claimedTimeline = Timeline(timeline)
+        return cluster
+    }
+
+    private static let current = view(leader: "alpha", sync: "gamma", version: 50, timeline: 2)
+
+    private func detector(after view: Cluster? = nil) -> RollbackDetector {
+        var detector = RollbackDetector()
+        detector.observe(Self.current, me: "beta", at: .start, ttl: .seconds(30))
+        guard let view else { return detector }
+        detector.recordRollback(to: view, at: .start, ttl: .seconds(30), reclaimDeadline: nil)
+        detector.observe(view, me: "beta", at: .start, ttl: .seconds(30))
+        return detector
+    }
+
+    @Test func `an older version, a vanished key and an older timeline are rollbacks`() {
+        #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: "beta", version: 49, timeline: 2)))
+        #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
+        #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: "gamma", version: 50)))
+        #expect(detector().isAhead(of: Cluster()))
+        #expect(!detector().isAhead(of: Self.current))
+        #expect(!detector().isAhead(of: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
+    }
+
+    @Test func `a rollback lasts until a leader has rewritten /sync`() {
+        let stale = Self.view(leader: "gamma", sync: "beta", version: 20)
+        var detector = detector(after: stale)
+        #expect(detector.rollback?.formerSync == Self.current.sync)
+        #expect(detector.rollback?.formerLeaseEnd == .start + .seconds(30))
+        #expect(!detector.isAhead(of: stale))
+        detector.observe(
+            Self.view(leader: "alpha", sync: "beta", version: 21), me: "beta", at: .start, ttl: .seconds(30))
+        #expect(detector.rollback == nil)
+    }
+
+    @Test func `without a leader a vanished /sync is never forgotten`() {
+        let empty = Self.view(leader: nil, sync: nil, version: 0, timeline: 2)
+        var detector = detector(after: empty)
+        detector.observe(empty, me: "beta", at: .start + .seconds(3600), ttl: .seconds(30))
+        #expect(detector.rollback?.formerSync == Self.current.sync)
+    }
+}
