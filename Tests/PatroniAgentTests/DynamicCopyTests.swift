@@ -1,5 +1,6 @@
 // The copy of the dynamic configuration in the data directory.
 
+import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
 import TestSupport
