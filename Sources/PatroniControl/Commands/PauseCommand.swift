@@ -29,9 +29,10 @@ struct ResumeCommand: ControlCommand {
     @OptionGroup var group: GroupOption
     @Flag(help: "Wait until pause is cleared on all nodes")
     var wait = false
+    @OptionGroup var force: ForceOption
 
     func execute(_ session: ControlSession) async throws(ControlError) {
-        try await PauseSwitch(isPause: false, waits: wait).turn(
+        try await PauseSwitch(isPause: false, waits: wait, isForced: force.isForced).turn(
             try session.scope(clusterName), session.group(group), session)
     }
 }
@@ -39,6 +40,7 @@ struct ResumeCommand: ControlCommand {
 private struct PauseSwitch {
     let isPause: Bool
     let waits: Bool
+    var isForced = false
 
     private var word: String { isPause ? "pause" : "resume" }
     private var success: String { "Success: cluster management is \(isPause ? "paused" : "resumed")" }
@@ -46,7 +48,13 @@ private struct PauseSwitch {
     func turn(_ scope: String, _ group: Int?, _ session: ControlSession) async throws(ControlError) {
         let view = try await session.cluster(scope, group)
         if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
+        var needsCheck = !isPause
         for member in view.reachableLeaderFirst {
+            // A leader that processes the request is accounted for: it can reach the DCS.
+            if needsCheck, member.name != view.leaderName {
+                needsCheck = false
+                try await confirmRisk(view, session)
+            }
             let answer: HTTPAnswer
             do throws(HTTPFailure) { answer = try await ask(member, session) } catch {
                 session.logger.warning("\(error)")
@@ -65,6 +73,20 @@ private struct PauseSwitch {
             return
         }
         throw .failed("Can not find accessible cluster member")
+    }
+
+    /// Without a terminal the warning is all there is: scripts must be able to resume after a real failure.
+    private func confirmRisk(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
+        guard let problem = await FormerPrimary.problem(in: view, session) else { return }
+        session.terminal.complain(
+            """
+            WARNING: resuming might cause split-brain: \(problem).
+            A primary that cannot reach the DCS stays in maintenance mode and continues to accept writes after another member is promoted.
+            HINT: Make sure that PostgreSQL is stopped on the former primary, or restore its connection to the DCS.
+            """)
+        guard session.terminal.isInteractive, !isForced else { return }
+        try await session.terminal.require(
+            "Are you sure you want to resume cluster \(view.scope)?", else: "Aborting resume")
     }
 
     /// 409 means that another client changed the configuration at the same moment: the member merges the request again.

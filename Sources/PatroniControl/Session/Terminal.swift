@@ -17,9 +17,12 @@ protocol Terminal: Sendable {
     func readSecret() async -> String?
     /// Standard output is a screen.
     var isScreen: Bool { get }
+    /// Standard input and output are both terminals, so a person can respond to a prompt.
+    var isInteractive: Bool { get }
 }
 
 extension Terminal {
+    var isInteractive: Bool { false }
     func readSecret() async -> String? { await readLine() }
     func show(table: String) { write(table) }
 
@@ -61,6 +64,7 @@ extension Terminal {
 /// This process's standard streams.
 struct StandardTerminal: Terminal {
     var isScreen: Bool { isatty(STDOUT_FILENO) == 1 }
+    var isInteractive: Bool { isScreen && isatty(STDIN_FILENO) == 1 }
 
     func write(_ text: String) { Output.write(text, to: STDOUT_FILENO) }
     func complain(_ text: String) { Output.write(text + "\n", to: STDERR_FILENO) }

@@ -1,0 +1,32 @@
+// Before maintenance mode ends without the leader's help: is the former primary accounted for?
+
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+
+/// The former primary is accounted for if its agent responds and reports that PostgreSQL is not running as a primary.
+enum FormerPrimary {
+    /// Why a primary might be running that will not notice the end of maintenance mode; nil if there is no such risk.
+    static func problem(in view: ClusterView, _ session: ControlSession) async -> String? {
+        if view.settings.isStandbyCluster { return nil }
+        let reports = await view.cluster.members.askAll { member in
+            await session.page("patroni", of: member, within: .seconds(3)).flatMap(MemberReport.init(statusPage:))
+        }
+        return problem(in: view.cluster, reports: reports.compactMapValues(\.self))
+    }
+
+    static func problem(in cluster: Cluster, reports: [MemberName: MemberReport]) -> String? {
+        if let leader = cluster.leaderName { return "the leader \"\(leader)\" did not respond to the request" }
+        // The role in a member's key stays `primary` after the operator has stopped PostgreSQL.
+        let byRole = cluster.members.filter { $0.role == .primary || $0.role == .demoted }.map(\.name)
+        let candidates = [cluster.sync.leader ?? cluster.history?.rows.last?.newLeader].compactMap(\.self) + byRole
+        if candidates.isEmpty { return "the cluster has no leader, and none of its members is the former primary" }
+        for name in candidates {
+            guard let report = reports.first(where: { $0.key.matches(name) })?.value else {
+                return "the former primary \"\(name)\" is unreachable"
+            }
+            if case .primary = report.server { return "\"\(name)\" is running as a primary without the leader lock" }
+        }
+        return nil
+    }
+}

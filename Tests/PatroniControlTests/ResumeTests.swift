@@ -1,0 +1,83 @@
+// `patronictl resume` warns of split-brain if the former primary is not accounted for.
+
+import Glibc
+import Logging
+import PatroniConfiguration
+import PatroniCore
+import PatroniDCS
+import PatroniPlatform
+import PatroniPorts
+import TestSupport
+import Testing
+
+@testable import PatroniControl
+
+/// A scripted terminal with a person in front of it.
+private struct InteractiveTerminal: Terminal {
+    let script: ScriptedTerminal
+    var isScreen: Bool { false }
+    var isInteractive: Bool { true }
+    func write(_ text: String) { script.write(text) }
+    func complain(_ text: String) { script.complain(text) }
+    func readLine() async -> String? { await script.readLine() }
+}
+
+@Suite(.fewAtATime) struct ResumeTests {
+    private func cluster(_ roles: [MemberName: MemberRole], syncLeader: MemberName? = nil) -> Cluster {
+        var cluster = Cluster()
+        cluster.members = roles.map { name, role in
+            var member = Member(name: name)
+            member.role = role
+            return member
+        }
+        cluster.sync.leader = syncLeader
+        return cluster
+    }
+
+    @Test func `only a former primary that reports its state is accounted for`() {
+        let standby = MemberReport(server: .standby(LSN(1), isStreaming: false))
+        let both = cluster(["alpha": .primary, "beta": .replica])
+        #expect(FormerPrimary.problem(in: both, reports: ["alpha": MemberReport(server: .stopped)]) == nil)
+        #expect(
+            FormerPrimary.problem(in: both, reports: ["beta": standby])?.contains("\"alpha\" is unreachable") == true)
+        #expect(FormerPrimary.problem(in: both, reports: ["alpha": MemberReport(server: .primary(LSN(1)))]) != nil)
+        #expect(FormerPrimary.problem(in: cluster(["beta": .replica]), reports: ["beta": standby]) != nil)
+        let restarted = cluster(["alpha": .replica], syncLeader: "alpha")
+        #expect(FormerPrimary.problem(in: restarted, reports: ["alpha": standby]) == nil)
+    }
+
+    /// The only member is a replica whose REST API is down, so "accessible" in the error shows that the request was attempted.
+    @Test(
+        arguments: [
+            (false, [], "", false, "accessible"), (true, [], "n", true, "Aborting resume"),
+            (true, [], "y", true, "accessible"), (true, ["--force"], "", false, "accessible"),
+        ] as [(Bool, [String], String, Bool, String)])
+    func `it always warns, and prompts only on a terminal`(
+        isInteractive: Bool, options: [String], answer: String, prompts: Bool, ending: String
+    ) async throws {
+        var template = Array("/tmp/patronictl-XXXXXX".utf8CString)
+        let directory = String(cString: try #require(mkdtemp(&template)))
+        defer { try? FileTree.remove(directory) }
+        let control = try ControlConfiguration(local: ["embedded": ["path": .string("\(directory)/store")]])
+        var agent = control.storeConfiguration(scope: "demo", group: nil)
+        agent.name = "beta"
+        let deadline = SystemTime().now + .seconds(100)
+        let store = try StoreFactory.make(
+            configuration: agent, isControl: false, time: SystemTime(), logger: Logger(label: "test"))
+        await store.use(StoreTimings(ttl: .seconds(600), loopWait: .seconds(10), retryTimeout: .seconds(10)))
+        var member = Member(name: "beta")
+        (member.role, member.apiURL) = (.replica, "http://127.0.0.1:\(try #require(Machine.freePort()))/patroni")
+        #expect(await store.publishMember(member.json, by: deadline).isWritten)
+        #expect(await store.writeConfiguration(["pause": true], ifVersion: nil, by: deadline).isWritten)
+
+        let script = ScriptedTerminal([answer])
+        let terminal: any Terminal = isInteractive ? InteractiveTerminal(script: script) : script
+        _ = await ControlProgram.run(
+            ["resume"] + options,
+            environment: ["PATRONI_EMBEDDED_PATH": "\(directory)/store", "PATRONI_SCOPE": "demo"],
+            terminal: terminal)
+        await store.close()
+        #expect(script.complaints.contains("split-brain") && script.complaints.contains(ending), "\(script.complaints)")
+        #expect(script.output.contains("[y/N]") == prompts)
+    }
+}
