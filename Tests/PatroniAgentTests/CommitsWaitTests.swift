@@ -40,6 +40,12 @@ import Testing
             _ = try await other.query(commit, by: soon())
             try await database.stop(.fast, by: nil)
             try await database.start(.standby(.nobody), timeout: .seconds(60))
+            let standby = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
+            try await standby.execute("ALTER SYSTEM SET synchronous_standby_names = ''", by: soon())
+            await #expect(throws: JobFailure.self, "ALTER SYSTEM overrides the agent's value") {
+                try await database.setSynchronousNames(.managed("*"), by: soon())
+            }
+            try await standby.execute("ALTER SYSTEM RESET synchronous_standby_names", by: soon())
             #expect(await set("ANY 1 (beta,gamma)", on: database))
         } catch { Issue.record("\(error)") }
         await lab.remove()

@@ -48,6 +48,18 @@ import Testing
                 == ["armGuards", "runScript", "askStore", "setNames", "claimTimeline", "promote", "finished"])
     }
 
+    @Test(arguments: [SynchronousMode.on, .quorum], [true, false])
+    func `strict mode does not promote without synchronous_standby_names`(_ mode: SynchronousMode, _ isStrict: Bool) {
+        var terms = Self.terms(mode)
+        terms.isStrict = isStrict
+        let steps = path(
+            .guardsArmed, .scriptEnded, .nobodyHasLed(terms), .syncWritten(.written(KeyVersion("8")), isOurs: false),
+            .namesNotSet("busy"), .paused)
+        #expect(
+            steps.suffix(3)
+                == (isStrict ? ["setNames", "pause", "finished"] : ["setNames", "claimTimeline", "claimTimeline"]))
+    }
+
     @Test func `whatever stands against it gives the key away`() {
         #expect(path(.guardsMissing("no fencer"), .keyReleased) == ["armGuards", "releaseKey", "finished"])
         #expect(

@@ -23,7 +23,7 @@ package struct Promotion: Sendable, Hashable, Codable {
         /// PostgreSQL was told to promote and did not succeed: it must not become a primary later.
         case stopServer
         case releaseKey
-        /// Before another try: the store has just failed to answer.
+        /// Before another attempt: the store or PostgreSQL has just failed.
         case pause(Duration)
         case finished(Ending)
 
@@ -93,6 +93,9 @@ package struct Promotion: Sendable, Hashable, Codable {
         /// What `/sync` is to say before the promotion.
         package var nextSync: SyncState { takeover.sync }
 
+        /// Whether the very first commit must wait for a standby: strict mode requires it, or `/sync` lists standbys.
+        var needsNames: Bool { isStrict || !takeover.sync.standbys.isEmpty }
+
         var names: SynchronousNames {
             let takeover = takeover
             if takeover.count == 0 { return isStrict ? .anybody : .nobody }
@@ -137,12 +140,9 @@ package struct Promotion: Sendable, Hashable, Codable {
             tryAgain("the store does not say whether somebody has led since: \(failure)")
         case (.writeSync, .syncWritten(let outcome, let isOurs)): syncWritten(outcome, isOurs)
         case (.setNames, .namesSet): step = .claimTimeline
-        // Without these names `/sync` would promise more than PostgreSQL keeps.
-        case (.setNames(let names), .namesNotSet(let why)):
-            let isPromised = names != nil && terms?.takeover.sync.standbys.isEmpty == false
-            step =
-                isPromised
-                ? .finished(.postponed("synchronous_standby_names could not be set: \(why)")) : .claimTimeline
+        case (.setNames(let names), .namesNotSet(let why)) where names != nil && terms?.needsNames == true:
+            tryAgain("synchronous_standby_names could not be set: \(why)")
+        case (.setNames, .namesNotSet): step = .claimTimeline
         case (.claimTimeline, .timelineClaimed(let claim)): step = .promote(claim)
         case (.claimTimeline, .timelineNotClaimed(let why)): tryAgain("the new timeline has no number yet: \(why)")
         case (.promote, .promoted): step = .finished(.succeeded)

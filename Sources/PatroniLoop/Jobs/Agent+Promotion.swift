@@ -95,10 +95,14 @@ extension Agent {
     private func setFirstNames(_ names: SynchronousNames?) async -> Promotion.Event {
         guard let names else { return await giveNamesBack() ? .namesSet : .namesNotSet("they stay as they were") }
         do throws(JobFailure) {
-            try await parts.server.setSynchronousNames(.managed(names.text), by: now + Self.lookLimit)
+            // In strict mode the promotion cannot proceed without the names, so a slow server gets more time.
+            let timeout = settings.isSynchronousModeStrict ? max(settings.retryTimeout, Self.lookLimit) : Self.lookLimit
+            try await parts.server.setSynchronousNames(.managed(names.text), by: now + timeout)
         } catch {
             log.error("synchronous_standby_names could not be set: \(error)")
             synchronous.steps.namesWereNotSet()
+            // The configuration of a standby that was found running cannot be written until its upstream has been set once.
+            if settings.isSynchronousModeStrict { try? await parts.server.follow(.nobody, restart: false) }
             return .namesNotSet(error.explanation)
         }
         synchronous.steps.namesWereSet(names)

@@ -47,9 +47,7 @@ extension LocalDatabase {
         if !names.isSomebody {
             waitingPostmaster = nil
         } else if waitingPostmaster != postmaster.pid {
-            guard await commitsWait(by: deadline) else {
-                throw JobFailure("PostgreSQL's checkpointer is busy and has not read it, so commits don't wait")
-            }
+            try await verifyCommitsWait(by: deadline)
             waitingPostmaster = postmaster.pid
         }
         namesInForce = names

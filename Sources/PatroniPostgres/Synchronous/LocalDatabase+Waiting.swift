@@ -2,6 +2,7 @@
 
 import PatroniCore
 import PatroniPlatform
+import PatroniPorts
 import Synchronization
 
 /// A flag in PostgreSQL's shared memory says whether any commit waits. Only the checkpointer changes it, when it reads the
@@ -10,17 +11,23 @@ import Synchronization
 ///
 /// Once the flag is on it stays on until the names are empty again.
 extension LocalDatabase {
-    /// How long one question may take; the caller repeats it.
-    private static let patience: Duration = .milliseconds(400)
+    /// How long a primary is watched for a waiting commit; the caller repeats the check.
+    private static let watchTime: Duration = .milliseconds(400)
 
-    func commitsWait(by deadline: Moment) async -> Bool {
-        let end = min(deadline, time.now + Self.patience)
-        guard let session = await session(by: end),
-            let row = try? await session.query("SELECT pg_catalog.pg_is_in_recovery() AS is_standby", by: end).first
-        else { return false }
-        if !row.bool("is_standby") { return await seesCommitWait(session, by: end) }
-        await session.close()
-        return await checkpointerHasRead(by: end)
+    private static let checkpointerIsBusy = JobFailure(
+        "PostgreSQL's checkpointer is busy and has not read it, so commits don't wait")
+
+    /// Throws unless commits wait for a standby, or will wait as soon as this standby is promoted.
+    func verifyCommitsWait(by deadline: Moment) async throws(JobFailure) {
+        let end = min(deadline, time.now + Self.watchTime)
+        guard
+            let row = try? await inspection.query("SELECT pg_catalog.pg_is_in_recovery() AS is_standby", by: deadline)
+                .first
+        else { throw JobFailure("could not query PostgreSQL to verify the setting") }
+        if row.bool("is_standby") { return try await verifyCheckpointerHasRead(by: deadline) }
+        guard let session = await session(by: end), await seesCommitWait(session, by: end) else {
+            throw Self.checkpointerIsBusy
+        }
     }
 
     private func session(by end: Moment) async -> SQLConnection? {
@@ -46,14 +53,28 @@ extension LocalDatabase {
     /// A standby has no commits. There the checkpointer gets a reload while it rests, and is seen to rest again: between two
     /// checkpoints it wakes up for that, and in a slow one it reads the configuration before each pause of 100 ms. An earlier
     /// reload may have been missed: PostgreSQL 15 to 17 can lose a wake-up at the end of a checkpoint.
-    private func checkpointerHasRead(by end: Moment) async -> Bool {
-        guard let before = await checkpointersRest(by: end) else { return false }
-        do throws(PostmasterError) { try postmaster?.reload() } catch { return false }
+    private func verifyCheckpointerHasRead(by end: Moment) async throws(JobFailure) {
+        guard let before = await checkpointersRest(by: end) else { throw Self.checkpointerIsBusy }
+        do throws(PostmasterError) { try postmaster?.reload() } catch { throw JobFailure(error.description) }
         // The postmaster accepts no connection before it has signalled all of its processes.
-        guard let session = await session(by: end) else { return false }
-        await session.close()
+        guard let shown = await namesOfNewSession(by: end) else {
+            throw JobFailure("could not connect to PostgreSQL to verify the setting")
+        }
+        guard !shown.isEmpty else {
+            throw JobFailure(
+                "it is still empty after a reload; check for ALTER SYSTEM and errors in the configuration files")
+        }
         await time.sleep(until: time.now + .milliseconds(200))
-        return await checkpointersRest(by: end) == before
+        guard await checkpointersRest(by: end) == before else { throw Self.checkpointerIsBusy }
+    }
+
+    /// Nil if PostgreSQL does not respond.
+    private func namesOfNewSession(by end: Moment) async -> String? {
+        guard let session = await session(by: end) else { return nil }
+        let question = "SELECT pg_catalog.current_setting('synchronous_standby_names')"
+        let shown = (try? await session.query(question, by: end))?.first?[0]
+        await session.close()
+        return shown
     }
 
     private func checkpointersRest(by end: Moment) async -> String? {
@@ -69,14 +90,11 @@ extension LocalDatabase {
     func seeReload(_ names: String?, by deadline: Moment) async {
         let told = time.now
         let end = min(deadline, told + .milliseconds(500))
-        let question = "SELECT pg_catalog.current_setting('synchronous_standby_names')"
         while time.now < end {
-            guard let session = await session(by: end) else {
+            guard let shown = await namesOfNewSession(by: end) else {
                 // The server refuses connections for another reason: this pause is enough on all but a very busy machine.
                 return await time.sleep(until: told + .milliseconds(100))
             }
-            let shown = (try? await session.query(question, by: end))?.first?[0]
-            await session.close()
             if shown == names ?? "" { return }
             await time.sleep(until: time.now + .milliseconds(5))
         }
