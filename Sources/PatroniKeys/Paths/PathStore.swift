@@ -115,7 +115,16 @@ package actor PathStore: ConfigurationStore {
     package func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
         -> WriteOutcome
     {
-        await put(ClusterKey.successors, list.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
+        let key = ClusterKey.successors
+        let isCurrent = version != nil && (known[key]?.version ?? version) == version
+        let outcome = await put(key, list.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
+        // An etcd that has exceeded its quota still deletes keys, but older versions reject every transaction. Deleting the list
+        // invalidates its version, as a write would. The delete is unconditional, so it proves nothing: the caller has to read
+        // the list again and confirm the leader lock, which a takeover would have changed in the same transaction.
+        guard isCurrent, case .unknown(let failure) = outcome, failure.explanation.contains("database space exceeded"),
+            backend.abilities.contains(.transactions), await delete(key, deadline).isWritten
+        else { return outcome }
+        return .conflict
     }
 
     // MARK: the initialize key
