@@ -67,8 +67,8 @@ package final class Fencer: Sendable {
     package func expectHold(from moment: Moment?) {
         let before = page.heldFrom
         page.expectHold(from: moment)
-        // Until the earlier moment the fencer sleeps anyway, and then it looks for another.
-        if let moment, before.map({ $0 <= SystemTime().now }) ?? true, moment != before {
+        // The fencer wakes at the previous moment and finds a later one by itself. It would be late for an earlier one.
+        if let moment, before.map({ $0 <= SystemTime().now || moment < $0 }) ?? true, moment != before {
             _ = try? process.send(cfencer_wake_signal())
         }
     }

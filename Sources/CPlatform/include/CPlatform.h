@@ -66,6 +66,12 @@ uint64_t cplatform_watch_next(int watch);
 // eventfd(2), close-on-exec and non-blocking; -1 with errno.
 int cplatform_eventfd(void);
 
+// Sets the soft RLIMIT_FSIZE of a process to zero, so that every write to a file fails. Unblocking changes only a limit of zero,
+// to the caller's own limit. Returns 0, or -1 with errno.
+int cplatform_block_file_writes(int pid, int is_blocked);
+// 1 if the soft RLIMIT_FSIZE of the process is zero, otherwise 0.
+int cplatform_file_writes_blocked(int pid);
+
 // pipe(2), close-on-exec; 0, or -1 with errno.
 int cplatform_pipe(int ends[2]);
 

@@ -18,12 +18,16 @@ package struct LeaderSilence: Sendable, Hashable {
     private var patience = Heartbeat.promise
     /// The leader's fencer ends PostgreSQL with the promises, so an agent that died alone leaves a silent server by then.
     private var isFenced = false
+    /// The end of the longest promise to this leader. Lowering `sealed_failover_silence` does not shorten it.
+    private var promisedUntil = Moment(nanoseconds: 0)
 
     package init() {}
 
     package mutating func hear(
         _ leader: MemberName, on stamp: KeyVersion?, at now: Moment, _ settings: ClusterSettings
     ) {
+        let end = now + settings.heartbeatPromise
+        promisedUntil = leader == self.leader ? max(promisedUntil, end) : end
         (self.leader, heardAt, carried, server) = (leader, now, stamp, .unasked)
         (patience, isFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
     }
@@ -65,7 +69,8 @@ package struct LeaderSilence: Sendable, Hashable {
     /// A leader depends on promises only once its heartbeats carry the list's current version. If the list has changed since
     /// the last heartbeat, the leader lived until then, and may no longer allow a failover by seals.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
-        missed(at: now) != nil && now - heardAt >= list.silence && carried != nil && list.stamp == carried
+        missed(at: now) != nil && now - heardAt >= list.silence && now >= promisedUntil && carried != nil
+            && list.stamp == carried
     }
 
     /// When ``missed(at:)`` may change by itself.

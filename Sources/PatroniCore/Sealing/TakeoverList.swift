@@ -81,6 +81,9 @@ extension ClusterSettings {
     package var takeoverSilence: Duration {
         sealedFailoverSilence ?? (takeoverKey == .successors ? .seconds(5) : Heartbeat.promise)
     }
+
+    /// How long a standby promises not to seal after a heartbeat. The key `successors` records its own silence.
+    package var heartbeatPromise: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promise }
 }
 
 extension Cluster {

@@ -30,6 +30,10 @@ package struct WriteAllowance: Sendable, Hashable {
     private var goneAt: Moment?
     /// By the member's folded name.
     private var promises: [String: Moment] = [:]
+    /// The same promises in their full length, which for `/sync` is the standby's `sealed_failover_silence`.
+    private var fullPromises: [String: Moment] = [:]
+    /// Responses to heartbeats that were sent before this moment no longer count.
+    private var revokedBefore: Moment?
     /// Until when the first promise must have come. Nil: no heartbeats are sent.
     private var firstAnswer: Moment?
 
@@ -94,11 +98,28 @@ package struct WriteAllowance: Sendable, Hashable {
     }
 
     package mutating func promised(by name: MemberName, for span: Duration, sent: Moment) {
+        guard sent >= revokedBefore ?? sent else { return }
         promises[name.folded] = max(promises[name.folded] ?? sent, sent + min(span, Heartbeat.promise))
+        if list.key == .sync {
+            fullPromises[name.folded] = max(fullPromises[name.folded] ?? sent, sent + span - span / 50)
+        }
+    }
+
+    /// A member has rejected a heartbeat. If its promise has not expired yet by the local clock, that clock might have been
+    /// stopped, as in a paused virtual machine. Then all older promises are revoked, and the result is true.
+    package mutating func refused(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
+        let sameRound = sent + Heartbeat.promise
+        guard let last = promises[name.folded], last <= sameRound, let end = promise(of: name),
+            now < max(end, fullPromises[name.folded] ?? end)
+        else { return false }
+        promises = promises.filter { $0.key != name.folded && $0.value >= sameRound }
+        fullPromises = fullPromises.filter { [promises] in promises[$0.key] != nil }
+        revokedBefore = max(sent, revokedBefore ?? sent)
+        return true
     }
 
     /// This member no longer leads and sends no heartbeats.
-    package mutating func rest() { (promises, firstAnswer) = ([:], nil) }
+    package mutating func rest() { (promises, fullPromises, firstAnswer) = ([:], [:], nil) }
 
     /// Until when at least one member certainly hears this one, synchronous or not. Nil: no heartbeats are sent.
     package var heardUntil: Moment? { firstAnswer.map { max($0, promises.values.max() ?? $0) } }
@@ -117,8 +138,10 @@ package struct WriteAllowance: Sendable, Hashable {
     }
 
     /// When too few standbys' promises will be left. Nil: there never were enough.
-    private var promisedEnd: Moment? {
-        let kept = list.standbys.compactMap(promise).sorted(by: >)
+    private var promisedEnd: Moment? { lastWithEnough(list.standbys.compactMap(promise)) }
+
+    private func lastWithEnough(_ ends: [Moment]) -> Moment? {
+        let kept = ends.sorted(by: >)
         return needed > 0 && kept.count >= needed ? kept[needed - 1] : nil
     }
 
@@ -128,8 +151,18 @@ package struct WriteAllowance: Sendable, Hashable {
         // This member has been replaced, or may have been: promises no longer count.
         guard list.isLed(by: me), case .since(let began) = exposure else { return Moment(nanoseconds: 0) }
         if needed <= 0 { return nil }
+        if let revokedBefore, revokedBefore >= began { return promisedEnd ?? began }
         // No standby can have sealed so soon after the first heartbeat.
         return max(began + Heartbeat.promise, promisedEnd ?? began)
+    }
+
+    /// When a takeover becomes possible by the full length of the promises. A host that was frozen until before this moment
+    /// need not be fenced. Writes are still suspended by ``end(of:)``, because `/sync` does not record the silence: a standby
+    /// whose agent restarts with a lower setting forgets the rest of its promise.
+    package func earliestTakeover(from me: MemberName) -> Moment? {
+        let limit = end(of: me)
+        guard let limit, list.isLed(by: me), case .since = exposure else { return limit }
+        return max(limit, lastWithEnough(list.standbys.compactMap { fullPromises[$0.folded] }) ?? limit)
     }
 
     package enum Step: Sendable, Hashable {

@@ -50,6 +50,12 @@ package struct WriteAllowances: Sendable, Hashable {
         if successors.list.leader != nil { successors.promised(by: name, for: span, sent: sent) }
     }
 
+    /// Returns true if the refusal contradicts a promise that has not expired.
+    package mutating func refused(by name: MemberName, sent: Moment, at now: Moment) -> Bool {
+        let revoked = [sync.refused(by: name, sent: sent, at: now), successors.refused(by: name, sent: sent, at: now)]
+        return revoked.contains(true)
+    }
+
     package mutating func rest() {
         sync.rest()
         successors.rest()
@@ -61,6 +67,10 @@ package struct WriteAllowances: Sendable, Hashable {
     // MARK: until when
 
     package func end(of me: MemberName) -> Moment? { Self.earlier(sync.end(of: me), successors.end(of: me)) }
+
+    package func earliestTakeover(from me: MemberName) -> Moment? {
+        Self.earlier(sync.earliestTakeover(from: me), successors.earliestTakeover(from: me))
+    }
 
     package func mustHold(at now: Moment, _ me: MemberName) -> Bool {
         sync.step(at: now, me) == .hold || successors.step(at: now, me) == .hold

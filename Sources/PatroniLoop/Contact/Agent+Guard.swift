@@ -37,7 +37,10 @@ extension Agent {
     }
 
     /// Tells the lease what PostgreSQL does now. The turn may not know it yet: a silent store can hold it up for long.
-    func tellLease(_ status: ServerStatus) {
+    func tellLease(_ look: ServerLook) {
+        // A standby with a promotion request can open as a primary at any moment, so the fencer's deadline must stay.
+        let status = look.hasPromotionRequest && look.status.running != nil ? .starting : look.status
+        if look.isSuspended { contact.hold.inherit(at: now) }
         if status == .stopped { contact.hold.serverEnded() }
         let isStopping = job?.job.isDemotion == true
         // A primary that has crashed is started again as a primary.

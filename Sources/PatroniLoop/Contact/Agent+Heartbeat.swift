@@ -63,7 +63,9 @@ extension Agent {
         let stamp = key.flatMap { contact.allowance.carried($0, at: now, by: me) }
         // The fencer has to know the limit before a standby can count on this heartbeat.
         await holdIfNeeded()
-        for member in knownCluster?.members ?? [] where member.name != me { sendHeartbeat(to: member, on: stamp) }
+        let (members, sent) = (knownCluster?.members ?? [], now)
+        contact.heartbeatFailures.retain(members)
+        for member in members where member.name != me { sendHeartbeat(to: member, on: stamp, at: sent) }
     }
 
     /// A list has a new version: until the standbys hear of it, they can't take over from a leader that dies.
@@ -75,22 +77,51 @@ extension Agent {
     }
 
     /// Each heartbeat is sent on its own: a slow member must not keep the others' promises from counting.
-    private func sendHeartbeat(to member: Member, on stamp: KeyVersion?) {
-        let sent = now
+    private func sendHeartbeat(to member: Member, on stamp: KeyVersion?, at sent: Moment) {
         Task {
             let answer = await parts.members.heartbeat(
                 of: me, on: stamp, to: member, by: sent + Heartbeat.promise)
+            report(answer, of: member.name)
             switch answer {
             case .promised(let span):
-                contact.allowance.promised(by: member.name, for: span, sent: sent)
+                contact.allowance.promised(by: member.name, for: min(span, settings.heartbeatPromise), sent: sent)
                 keepSuccessors()
             case .sealed:
+                await handleRefusal(by: member.name, sent: sent)
                 proveToStore()
                 keepSuccessors(anew: true)
-            case .refused, .failed, nil: return
+            case .refused: return await handleRefusal(by: member.name, sent: sent)
+            case .failed, nil: return
             }
             if contact.hold.since != nil { await holdIfNeeded() }
         }
+    }
+
+    /// The clock of a paused virtual machine does not advance, so a refusal can be the first sign that time has passed.
+    private func handleRefusal(by name: MemberName, sent: Moment) async {
+        guard isWriting, contact.allowance.refused(by: name, sent: sent, at: now) else { return }
+        wakeUps.wake(.silence)
+        await holdIfNeeded()
+        log.warning("member \"\(name)\" refused a heartbeat: checking whether another member has taken over")
+    }
+
+    private func report(_ answer: HeartbeatAnswer?, of name: MemberName) {
+        let reason: String
+        switch answer {
+        case .promised:
+            if contact.heartbeatFailures.recordSuccess(of: name) {
+                log.info("member \"\(name)\" accepts heartbeats again")
+            }
+            return
+        case .sealed: return
+        case .refused: reason = "refused, the member does not recognize this leader"
+        case .failed(let text): reason = text
+        case nil: reason = "no response"
+        }
+        guard isWriting, contact.heartbeatFailures.recordFailure(of: name, at: now) else { return }
+        log.warning(
+            "could not send heartbeats to member \"\(name)\": \(reason). The member cannot take part in sealed failover. HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings."
+        )
     }
 
     /// Writes go on as long as no standby can have taken over.
@@ -98,7 +129,7 @@ extension Agent {
         guard isWriting else { return }
         let allowance = contact.allowance
         // Never a moment in the past: the fencer would conclude that it has slept through the limit.
-        parts.leaseGuard.holdsWrites(from: allowance.end(of: me).map { max(now, $0 - Heartbeat.margin) })
+        parts.leaseGuard.holdsWrites(from: allowance.earliestTakeover(from: me).map { max(now, $0 - Heartbeat.margin) })
         if allowance.sync.step(at: now, me) != .goOn
             || allowance.sync.isExposed && !(mayBeSealed && settings.takeoverKey == .sync)
         {
@@ -106,6 +137,7 @@ extension Agent {
         }
         keepSuccessors(anew: allowance.successors.step(at: now, me) != .goOn)
         if allowance.mustHold(at: now, me) { await hold() } else { await release() }
+        await repeatSuspensionIfNeeded()
     }
 
     private func hold() async {
@@ -155,7 +187,7 @@ extension Agent {
     private static let briefHold: Duration = .milliseconds(300)
 
     /// One order after the other: each is a signal to every process, and two at once would leave some of them standing.
-    private func tellServer() async {
+    func tellServer() async {
         guard jobs.begin(.orderToServer) else { return }
         while let isToStand = contact.hold.nextOrder {
             if isToStand {
@@ -173,7 +205,7 @@ extension Agent {
     }
 
     private func release() async {
-        if job?.job.isDemotion == true { return }
+        if job?.job.isDemotion == true || contact.hold.isInherited && !lease.isValid(at: now) { return }
         let held = contact.hold.end()
         if held != nil { limitWrites(since: lease) }
         await tellServer()
@@ -209,16 +241,33 @@ extension Agent {
 
     /// Agreeing is a promise, so it is recorded before it is sent.
     package func takeHeartbeat(of leader: MemberName, on stamp: KeyVersion?) -> HeartbeatAnswer {
-        guard let known = knownCluster, leader != me else { return .refused }
+        guard leader != me else { return .refused }
+        guard let known = knownCluster else { return takeHeartbeatWithoutStore(of: leader, on: stamp) }
         // In failsafe mode a leader outlives its key.
         guard (known.leader?.name ?? lease.promisedLeader(at: now, me: me)) == leader else { return .refused }
         // If the list and the leader key name different leaders, the list decides.
         if let other = known.takeoverList(settings).leader, !other.matches(leader) { return .refused }
         if let seal = contact.seal, seal.leader == leader, seal.binds(known) { return .sealed }
+        return promise(to: leader, on: stamp)
+    }
+
+    /// This agent started during a DCS outage. It accepts the leader that it has accepted in failsafe mode, unless the seal on
+    /// disk might still apply. The role is known only after that seal has been read.
+    private func takeHeartbeatWithoutStore(of leader: MemberName, on stamp: KeyVersion?) -> HeartbeatAnswer {
+        let unknown = HeartbeatAnswer.failed("the member has not read the DCS yet")
+        guard memory.role == .replica, lease.promisedLeader(at: now, me: me) == leader else { return unknown }
+        if let seal = contact.seal {
+            guard seal.leader == leader, let stamp else { return unknown }
+            if seal.version == stamp { return .sealed }
+        }
+        return promise(to: leader, on: stamp)
+    }
+
+    private func promise(to leader: MemberName, on stamp: KeyVersion?) -> HeartbeatAnswer {
         contact.silence.hear(leader, on: stamp, at: now, settings)
         noticeSilence()
         stayInTouch()
-        return .promised(Heartbeat.promise)
+        return .promised(settings.heartbeatPromise)
     }
 
     /// The leader that this member hears; a leader hears itself.
@@ -227,6 +276,7 @@ extension Agent {
     /// Returns when to look again.
     private func listen() async -> Moment {
         contact.allowance.rest()
+        contact.heartbeatFailures = HeartbeatFailures()
         // A server that was stopped meanwhile and comes back as a standby has received no order to stand still.
         if memory.role != .primary, contact.hold.standsStill, job?.job.isDemotion != true { contact.hold.serverEnded() }
         parts.leaseGuard.holdsWrites(from: nil)

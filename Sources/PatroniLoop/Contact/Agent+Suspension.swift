@@ -6,6 +6,27 @@ import PatroniPlatform
 import PatroniPorts
 
 extension Agent {
+    /// A suspended server is not hung. If this cycle's status query overlapped a suspension, the hang timer is set to start
+    /// after the end of the cycle, however long the DCS delays that. The first query after the suspension resets the timer.
+    func deferHangDetection(at start: Moment) {
+        if contact.hold.wasActive(since: serverSight.lookedAt) {
+            memory.unresponsiveSince = start + settings.ttl
+        } else if let since = memory.unresponsiveSince, since > start {
+            memory.unresponsiveSince = nil
+        }
+    }
+
+    /// Any program of the same user can send SIGCONT.
+    func repeatSuspensionIfNeeded() async {
+        let since = contact.hold.since
+        guard contact.hold.beginCheck(at: now), await parts.server.hasRunningProcesses(), contact.hold.since == since,
+            contact.hold.isOrdered, job?.job.isDemotion != true
+        else { return }
+        contact.hold.repeatOrder()
+        await tellServer()
+        log.error("a process of the suspended PostgreSQL was running, probably after a SIGCONT: suspended it again")
+    }
+
     /// In maintenance mode the agent exits without stopping PostgreSQL. Nothing would ever resume a suspended server, and
     /// resuming it now could cause split-brain.
     func stopIfSuspended() async {

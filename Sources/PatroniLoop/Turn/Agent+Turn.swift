@@ -24,8 +24,7 @@ extension Agent {
             return .halt(.nameIsTaken, look.mayBeWritable ? .handingOver : .neverJoined)
         }
         if await settleUpgrade() { return .settled(again: .zero) }
-        // A server that this agent has suspended is not hung.
-        if contact.hold.wasActive(since: serverSight.lookedAt) { memory.unresponsiveSince = nil }
+        deferHangDetection(at: observation.now)
         var turn = Turn(observation, memory)
         var notes = TurnRecord(observation: observation, memory: memory, steps: [])
         while true {
@@ -113,8 +112,7 @@ extension Agent {
         serverSight.begin(looking)
         guard let found = await looking.value(by: deadline + Self.lookGrace, time: parts.time) else { return silence }
         serverSight.lookHasCome()
-        if found.isSuspended { contact.hold.inherit(at: now) }
-        tellLease(found.status)
+        tellLease(found)
         return found
     }
 

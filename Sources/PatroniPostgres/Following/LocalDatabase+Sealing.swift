@@ -7,6 +7,7 @@ import PatroniPorts
 extension LocalDatabase {
     package func hold() async { await postmaster?.hold(time: time) }
     package func goOn(before end: Moment?) async -> Bool { await postmaster?.goOn(before: end, time: time) ?? true }
+    package func hasRunningProcesses() async -> Bool { await postmaster?.hasRunningProcesses() ?? false }
 
     /// The receiver flushes the WAL that it has and ends. The startup process may overlook the new settings, so it is reminded; a
     /// receiver that waits for a dead connection is signalled itself.

@@ -69,40 +69,6 @@ extension Postmaster {
             archiving: server.lazy.compactMap(\.archivedFile).first)
     }
 
-    /// Stops every process with SIGSTOP, the postmaster first so that it starts no others meanwhile.
-    package func hold(time: any TimeSource = SystemTime()) async {
-        _ = try? process.send(SIGSTOP)
-        await tellChildren(SIGSTOP, before: nil, time)
-    }
-
-    /// Lets the processes go on, the postmaster last. Once `end` is over they are stopped again, and the answer is no.
-    package func goOn(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
-        await tellChildren(SIGCONT, before: end, time)
-        if let end, time.now >= end {
-            await hold(time: time)
-            return false
-        }
-        _ = try? process.send(SIGCONT)
-        return true
-    }
-
-    /// Signals take their time, so this repeats until all children have obeyed.
-    private func tellChildren(_ signal: Int32, before end: Moment?, _ time: any TimeSource) async {
-        let pid = pid
-        for _ in 0..<20 {
-            let areAllTold = await offPool { () -> Bool in
-                let others = ProcessTable.children(of: pid).filter { $0.isFrozen != (signal == SIGSTOP) }
-                for child in others {
-                    if let end, time.now >= end { return true }
-                    _ = try? ProcessHandle(pid: child.pid)?.send(signal)
-                }
-                return others.isEmpty
-            }
-            if areAllTold { break }
-            await time.sleep(until: time.now + .microseconds(500))
-        }
-    }
-
     /// Tells WAL receivers to end; returns how many there still are.
     func endReceivers() async -> Int {
         let receivers = await children().filter(\.isReceiver).map(\.pid)

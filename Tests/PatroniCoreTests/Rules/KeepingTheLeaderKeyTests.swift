@@ -117,7 +117,7 @@ import Testing
         for row in EveryRule.rows where row.now.holdsKey && row.now.isUndisturbed {
             let first = row.transcript().path.first
             // A stop needs no lease.
-            if first == "inherited-promotion/stop" { continue }
+            if first == "inherited-promotion/stop" || first == "suspension/too-long" { continue }
             #expect(first?.hasPrefix("keeping-the-leader-key/") == true, "\(row.sentence): \(first ?? "")")
         }
     }

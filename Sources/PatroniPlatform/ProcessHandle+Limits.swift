@@ -1,0 +1,14 @@
+// Prevents another process of the same user from writing to files.
+
+import CPlatform
+
+extension ProcessHandle {
+    /// While writes are blocked, each write to a regular file fails with EFBIG. New children inherit the block. Returns false if
+    /// the process has exited or the limit could not be changed.
+    @discardableResult
+    package func setFileWritesBlocked(_ isBlocked: Bool) -> Bool {
+        !hasExited && cplatform_block_file_writes(pid, isBlocked ? 1 : 0) == 0
+    }
+
+    package var areFileWritesBlocked: Bool { !hasExited && cplatform_file_writes_blocked(pid) == 1 }
+}

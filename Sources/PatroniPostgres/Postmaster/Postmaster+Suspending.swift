@@ -1,0 +1,67 @@
+// Suspends and resumes all processes of a server.
+
+import Glibc
+import PatroniCore
+import PatroniPlatform
+
+/// Any program of the same user can undo SIGSTOP. Therefore the suspended processes also lose the ability to write files: if one
+/// of them is resumed by another program, it cannot write WAL, and PostgreSQL crashes instead of making a commit durable.
+extension Postmaster {
+    /// Whether an agent, this one or an earlier one, has suspended the server.
+    var isSuspended: Bool { process.areFileWritesBlocked }
+
+    /// Whether any process is not stopped.
+    func hasRunningProcesses() async -> Bool {
+        let pid = pid
+        return await offPool { () -> Bool in
+            ProcessTable.all().contains { ($0.pid == pid || $0.parent == pid) && $0.isAlive && !$0.isFrozen }
+        }
+    }
+
+    /// Stops every process with SIGSTOP, the postmaster first so that it starts no others meanwhile.
+    package func hold(time: any TimeSource = SystemTime()) async {
+        _ = try? process.send(SIGSTOP)
+        await tellChildren(SIGSTOP, before: nil, time)
+        let process = process
+        await offPool {
+            // A process that is still in a system call might be about to write, which must not fail.
+            let entries = [ProcessTable.entry(process.pid)].compactMap(\.self) + ProcessTable.children(of: process.pid)
+            for entry in entries where entry.isFrozen { ProcessHandle(pid: entry.pid)?.setFileWritesBlocked(true) }
+        }
+    }
+
+    /// Lets the processes go on, the postmaster last. Once `end` is over they are stopped again, and the answer is no.
+    package func goOn(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
+        if let end, time.now >= end { return false }
+        // The postmaster comes first, so that no new child inherits the block.
+        process.setFileWritesBlocked(false)
+        await tellChildren(SIGCONT, before: end, time)
+        if let end, time.now >= end {
+            await hold(time: time)
+            return false
+        }
+        _ = try? process.send(SIGCONT)
+        return true
+    }
+
+    /// Signals take their time, so this repeats until all children have obeyed.
+    private func tellChildren(_ signal: Int32, before end: Moment?, _ time: any TimeSource) async {
+        let pid = pid
+        for _ in 0..<20 {
+            let areAllTold = await offPool { () -> Bool in
+                let children = ProcessTable.children(of: pid)
+                if signal == SIGCONT {
+                    for child in children { ProcessHandle(pid: child.pid)?.setFileWritesBlocked(false) }
+                }
+                let others = children.filter { $0.isFrozen != (signal == SIGSTOP) }
+                for child in others {
+                    if let end, time.now >= end { return true }
+                    _ = try? ProcessHandle(pid: child.pid)?.send(signal)
+                }
+                return others.isEmpty
+            }
+            if areAllTold { break }
+            await time.sleep(until: time.now + .microseconds(500))
+        }
+    }
+}
