@@ -8,6 +8,9 @@ import PatroniPorts
 import Synchronization
 
 /// Starts another fencer when one is killed.
+///
+/// With `fencer.mode: off` a fencer runs only while a promotion is pending. A request cannot be withdrawn, so without a fencer
+/// the server could open as a primary long after both its agent and its lease are gone.
 final class FencerGuard: LeaseGuard {
     private struct State {
         var fencer: Fencer?
@@ -21,6 +24,10 @@ final class FencerGuard: LeaseGuard {
         var complaint: String?
         /// What an earlier agent's fencer has done, until the loop has read it.
         var news: Fencer.Strike?
+        /// Whether a fencer has to run.
+        var isWanted = true
+        /// The last limit from the agent; nil until it has set one.
+        var limit: LeaderLease.Limit?
 
         /// The fencer has yet to look for its postmaster.
         var isUnproven: Bool { server?.hasExited == false && fencer?.hasEnded == false && fencer?.seesServer == nil }
@@ -40,6 +47,7 @@ final class FencerGuard: LeaseGuard {
 
     private let directory: String
     private let isRequired: Bool
+    private let isOff: Bool
     private let log: Logger
     private let state = Mutex(State())
 
@@ -47,6 +55,7 @@ final class FencerGuard: LeaseGuard {
     init(_ mode: FencerMode, dataDirectory: String, search: PostmasterSearch, log: Logger) {
         directory = dataDirectory
         isRequired = mode == .required
+        isOff = mode == .off
         self.log = log
         state.withLock { state in
             switch search {
@@ -54,12 +63,31 @@ final class FencerGuard: LeaseGuard {
             case .unclear(let why): state.doubt = why
             case .stopped: break
             }
-            start(&state)
+            state.isWanted = !isOff || FileReading.exists(PromotionMarker.path(in: dataDirectory))
+            if state.isWanted { start(&state) }
+        }
+    }
+
+    /// Starts or ends the fencer if `fencer.mode` is off.
+    func setPromotionPending(_ isPending: Bool) {
+        guard isOff else { return }
+        state.withLock { state in
+            guard state.isWanted != isPending else { return }
+            state.isWanted = isPending
+            if isPending {
+                start(&state)
+                if let limit = state.limit { state.fencer?.limit(to: limit.end.map { $0 - Fencing.margin }) }
+            } else {
+                state.news = state.fencer?.strike ?? state.news
+                state.fencer.take()?.end()
+            }
         }
     }
 
     func allowWrites(until end: Moment?) {
         state.withLock { state in
+            state.limit = end.map(LeaderLease.Limit.until) ?? .unlimited
+            guard state.isWanted else { return }
             if state.fencer?.hasEnded != false, end != nil { start(&state) }
             state.fencer?.limit(to: end.map { $0 - Fencing.margin })
             complain(&state)
@@ -104,7 +132,7 @@ final class FencerGuard: LeaseGuard {
     }
 
     /// Why there is no working fencer.
-    var gap: String? { state.withLock { $0.gap } }
+    var gap: String? { isOff ? "fencer.mode is off" : state.withLock { $0.gap } }
 
     func newStrike() -> GuardStrike? {
         state.withLock { state in

@@ -8,8 +8,7 @@ import PatroniPorts
 
 /// The fencer ends PostgreSQL, the watchdog device resets the machine. Both get the same deadline.
 package struct LeaseGuards: LeaseGuard {
-    /// Nil: `fencer.mode` is off.
-    let fencer: FencerGuard?
+    let fencer: FencerGuard
     private let watchdog: WatchdogGuard
 
     /// The fencer learns of a server that an earlier agent has left running as soon as it starts.
@@ -21,40 +20,38 @@ package struct LeaseGuards: LeaseGuard {
             by: time.now + .seconds(2), time: time)
         (fencer, watchdog) = await offPool {
             (
-                configuration.fencer == .off
-                    ? nil
-                    : FencerGuard(
-                        configuration.fencer, dataDirectory: postgres.dataDirectory, search: search,
-                        log: Logger(label: "patroni.fencer")),
+                FencerGuard(
+                    configuration.fencer, dataDirectory: postgres.dataDirectory, search: search,
+                    log: Logger(label: "patroni.fencer")),
                 WatchdogGuard(configuration.watchdog, cluster, time: time, log: Logger(label: "patroni.watchdog"))
             )
         }
     }
 
     /// Why the agent must not even start; nil: it may.
-    package var obstacleToStart: String? { get async { await fencer?.obstacle } }
+    package var obstacleToStart: String? { get async { await fencer.obstacle } }
 
     /// Called when the agent ends.
     package func finish() async { await watchdog.finish() }
 
-    package func allowWrites(until end: Moment?) { fencer?.allowWrites(until: end) }
+    package func allowWrites(until end: Moment?) { fencer.allowWrites(until: end) }
     package func leads(until end: Moment?) { watchdog.leads(until: end) }
-    package func holdsWrites(from moment: Moment?) { fencer?.holdsWrites(from: moment) }
-    package var hasFencer: Bool { fencer != nil && fencer?.gap == nil }
+    package func holdsWrites(from moment: Moment?) { fencer.holdsWrites(from: moment) }
+    package var hasFencer: Bool { fencer.gap == nil }
 
     package var obstacle: String? {
         get async {
-            if let obstacle = await fencer?.obstacle { return obstacle }
+            if let obstacle = await fencer.obstacle { return obstacle }
             return await watchdog.obstacle
         }
     }
 
-    package var defect: String? { watchdog.defect ?? fencer?.defect }
-    package func newStrike() -> GuardStrike? { fencer?.newStrike() }
+    package var defect: String? { watchdog.defect ?? fencer.defect }
+    package func newStrike() -> GuardStrike? { fencer.newStrike() }
     package func follow(_ settings: WatchdogSettings, _ cluster: ClusterSettings) { watchdog.follow(settings, cluster) }
 
     package var summary: String? {
-        Self.summary(fencer: fencer == nil ? "fencer.mode is off" : fencer?.gap, watchdog: watchdog.gap)
+        Self.summary(fencer: fencer.gap, watchdog: watchdog.gap)
     }
 
     /// Why the watchdog device couldn't be used, as far as that can be told without starting it.

@@ -13,7 +13,10 @@ extension LocalDatabase {
         guard let postmaster else { throw JobFailure("PostgreSQL is not running") }
         let parameters = hasEndedInPromotion ? try await leaveArchive() : nil
         try await skipTimelines(of: claim)
+        let wasRequested = hasPromotionMarker == true
+        try await markPromotionRequest()
         do throws(PostmasterError) { try await postmaster.promote(time: time) } catch {
+            if !wasRequested { await clearPromotionRequest(by: time.now + .seconds(1)) }
             throw JobFailure(error.description)
         }
         await told()
@@ -27,6 +30,7 @@ extension LocalDatabase {
         try await endIfTooLate(postmaster, isOpen: isPrimary)
         hasEndedInPromotion = !isPrimary && postmaster.hasExited
         if isPrimary {
+            await clearPromotionRequest(by: time.now + .seconds(1))
             if let parameters { await returnToArchive(parameters) }
             return
         }

@@ -64,8 +64,9 @@ extension World {
     }
 
     private func end(_ member: Int) {
-        guard plan.hasFencer else { return }
         fleet.advance(to: now)
+        // With `fencer.mode: off` a fencer exists only while a promotion is pending.
+        guard plan.hasFencer || fleet[ServerID(member)].phase.isPromoting else { return }
         guard fleet.acceptsWrites(on: ServerID(member)) || fleet[ServerID(member)].phase.isOpening else { return }
         statistics.fencings += 1
         trace.note(now, .member(member), "fenced")
@@ -75,6 +76,8 @@ extension World {
 }
 
 extension ServerPhase {
+    var isPromoting: Bool { if case .promoting = self { true } else { false } }
+
     /// On the way to accepting writes.
     var isOpening: Bool {
         switch self {

@@ -94,19 +94,22 @@ extension SimulatedServer {
     func promote(
         _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
     ) async throws(JobFailure) {
-        let replays = hasLongReplay
-        if replays { try await replayForPromotion(claim, by: deadline, told: told) }
         await work(.milliseconds(1)...(.milliseconds(10)))
         try ask(asPrimary: true)
         world.checks.agentPromotes(world, own)
-        let takes = world.promotionTime()
+        let replay = isPromoting ? .zero : replayTime
+        let takes = replay + world.promotionTime()
         try model { fleet throws(ModelFailure) in
             try fleet.promote(id, to: claim.new, takes: takes, at: world.now)
         }
         world.trace.note(world.now, .member(member), "promoted")
         tell("PostgreSQL is told to promote")
+        if replay > .zero {
+            world.members[member].replayEnds = world.now + replay
+            tell("PostgreSQL has \(replay.inSeconds) s to replay before it is a primary")
+        }
         world.happened(.promotionTold(member))
-        if !replays { await told() }
+        await told()
         _ = await until(deadline) { world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster }
         if own.isDead { throw JobFailure("the agent is gone") }
         let isPrimary = world.fleet[id].phase == .primary

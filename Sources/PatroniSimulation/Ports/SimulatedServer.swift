@@ -77,10 +77,12 @@ struct SimulatedServer: ManagedServer {
             return ServerLook(directory: .inaccessible("a program of an earlier agent works there"), status: .stopped)
         }
         let status = status
-        return ServerLook(
+        var look = ServerLook(
             directory: world.fleet.directory(of: id), status: status,
             slots: status.refusal == nil ? world.fleet.slotPositions(of: id) : [:],
             beginning: world.fleet.beginning(of: id))
+        (look.hasPromotionRequest, look.isSuspended) = (isPromoting, world.members[member].isHeld)
+        return look
     }
 
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {

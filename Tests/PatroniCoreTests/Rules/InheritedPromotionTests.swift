@@ -7,7 +7,21 @@ import Testing
 @Suite("An inherited promotion") struct InheritedPromotionTests {
     static let found = Observation.primary.server(.standby())
 
+    static let requested = found.with { $0.hasPromotionRequest = true }
+
     static let rows: [Row] = [
+        Row(
+            "a recorded request suffices, without the DCS and without a lease", requested.storeSilent.noLease,
+            fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
+        Row(
+            "a recorded request is revoked if another member is the leader", requested.ledBy("beta"),
+            fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
+        Row(
+            "in maintenance mode a recorded request is revoked once the leader lock has expired",
+            requested.paused.unlocked, fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),
+        Row(
+            "in maintenance mode a recorded request stands while this member holds the lock",
+            requested.paused.asked(.failover(to: "alpha")), fires: "holding-the-lock/promote", then: .begins(.promote)),
         Row(
             "the standby is stopped before anything else", found, memory: { $0.formerAgentHasLed() },
             fires: "inherited-promotion/stop", then: .begins(.demote(.offline))),

@@ -1,0 +1,110 @@
+// Whole clusters in which the primary is suspended, or a promotion outlives its agent.
+
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import TestSupport
+import Testing
+
+@testable import PatroniSimulation
+
+@Suite("Suspensions and orphaned promotions", .fewAtATime) struct SuspensionHistoryTests {
+    /// Alpha is the leader when the first fault begins.
+    private func plan(_ settings: JSONObject, members: Int = 3, _ faults: [(Fault, at: Int, lasts: Int)]) -> HistoryPlan
+    {
+        var plan = HistoryPlan(seed: 1, mode: .calm)
+        plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: members)
+        plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "postgresql": ["use_pg_rewind": true]]
+        plan.dynamic.apply(patch: settings)
+        (plan.hasFencer, plan.isSteady, plan.startsTogether) = (true, true, false)
+        (plan.length, plan.healed, plan.judged) = (.seconds(300), .seconds(800), .seconds(801))
+        plan.faults = faults.map { PlannedFault(fault: $0.0, start: .seconds($0.at), lasts: .seconds($0.lasts)) }
+        return plan
+    }
+
+    /// The events of one member from the first fault on.
+    private func events(of member: Int, in plan: HistoryPlan) async -> [String] {
+        await withCheckedContinuation { continuation in
+            let code = OwnThread.start(name: "history", stackBytes: 16 << 20) {
+                var (lines, hasBegun) = ([String](), false)
+                let result = History.run(plan, blueprints: Blueprints()) { _, actor, text in
+                    if case .fault = actor { hasBegun = true }
+                    if hasBegun, case .member(member) = actor { lines.append(text) }
+                }
+                continuation.resume(returning: lines + [result.violation?.explanation ?? "no violation"])
+            }
+            precondition(code == 0, "no thread for a history")
+        }
+    }
+
+    private func expect(
+        _ lines: [String], has wanted: [String], lacks unwanted: [String], at place: SourceLocation = #_sourceLocation
+    ) {
+        let story = lines.joined(separator: "\n")
+        for text in wanted + ["no violation"] {
+            #expect(story.contains(text), "no \"\(text)\" in \(story)", sourceLocation: place)
+        }
+        for text in unwanted { #expect(!story.contains(text), "\"\(text)\" in \(story)", sourceLocation: place) }
+    }
+
+    private static let resumed = ["PostgreSQL is made to stand still", "PostgreSQL goes on"]
+    private static let ended = ["PostgreSQL is stopped", "the fencer kills"]
+
+    @Test(arguments: [62, 64, 65, 68])
+    func `the agent does not mistake its own suspension for a hang`(start: Int) async {
+        let faults: [(Fault, at: Int, lasts: Int)] = [
+            (.storeOutage(isForgiving: false), start, 14), (.agentFreeze(1), start, 40),
+        ]
+        expect(
+            await events(of: 0, in: plan(["sealed_failover": "always"], faults)), has: Self.resumed, lacks: Self.ended)
+    }
+
+    @Test(arguments: [["synchronous_mode": true], ["sealed_failover": "always"]] as [JSONObject])
+    func `in failsafe mode the primary resumes after a standby's agent has restarted`(mode: JSONObject) async {
+        var settings: JSONObject = ["failsafe_mode": true, "ttl": 20, "loop_wait": 3, "retry_timeout": 4]
+        settings.apply(patch: mode)
+        let plan = plan(settings, members: 2, [(.storeOutage(isForgiving: true), 60, 150), (.agentCrash(1), 80, 1)])
+        expect(await events(of: 0, in: plan), has: Self.resumed, lacks: Self.ended)
+    }
+
+    @Test(arguments: [4, 25])
+    func `the fencer honours sealed_failover_silence in synchronous mode`(frozen: Int) async {
+        let plan = plan(["synchronous_mode": true, "sealed_failover_silence": 15], [(.nodeFreeze(0), 61, frozen)])
+        let isFenced = frozen > 15
+        expect(
+            await events(of: 0, in: plan), has: isFenced ? ["the fencer kills"] : [], lacks: isFenced ? [] : Self.ended)
+    }
+
+    @Test func `failing heartbeats are logged once`() async {
+        let lines = await events(of: 0, in: plan(["synchronous_mode": true], [(.agentFreeze(2), 60, 10)]))
+        #expect(lines.count { $0.contains("could not send heartbeats to member \"gamma\"") } == 1)
+        #expect(lines.count { $0.contains("member \"gamma\" accepts heartbeats again") } == 1)
+    }
+
+    /// Beta is promoted at about 61 s and replays for a minute. Its agent dies at 70 s.
+    private func orphanedPromotion(hasFencer: Bool, agentReturnsAfter delay: Int) -> HistoryPlan {
+        var plan = plan(
+            [:], [(.longReplay(1, .seconds(60)), 50, 18), (.agentCrash(1), 70, delay), (.storeCut(1), 70, 80)])
+        plan.commands = [PlannedCommand(command: .switchover(to: 1), at: .seconds(60))]
+        plan.hasFencer = hasFencer
+        return plan
+    }
+
+    @Test(arguments: [true, false])
+    func `a promotion ends with the lease if its agent has died`(hasFencer: Bool) async {
+        let lines = await events(of: 1, in: orphanedPromotion(hasFencer: hasFencer, agentReturnsAfter: 80))
+        expect(lines, has: ["to replay", "the fencer kills"], lacks: ["is a primary on timeline"])
+    }
+
+    @Test func `a new agent without the DCS revokes the promotion`() async {
+        var plan = orphanedPromotion(hasFencer: false, agentReturnsAfter: 1)
+        plan.dynamic.apply(patch: ["retry_timeout": 3, "sealed_failover": "always"])
+        expect(await events(of: 1, in: plan), has: ["inherited-promotion/stop"], lacks: ["is a primary on timeline"])
+    }
+
+    @Test func `the model completes a long replay without its agent`() async {
+        var plan = orphanedPromotion(hasFencer: false, agentReturnsAfter: 80)
+        plan.dynamic.apply(patch: ["ttl": 120])
+        expect(await events(of: 1, in: plan), has: ["the agent dies", "is a primary on timeline"], lacks: [])
+    }
+}
