@@ -22,6 +22,7 @@ struct WhyPage: Sendable {
         out["leader"] = JSON(snapshot.cluster?.leaderName?.text)
         out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
         if let trouble { out["trouble"] = .string(trouble) }
+        addCauses(to: &out)
         if let sealing { out["sealed_failover"] = .object(sealing) }
         out["last_change"] = stories.last.map { .object($0.json) } ?? .null
         out["last_leader_change"] = stories.last(where: \.isLeaderChange).map { .object($0.json) } ?? .null
@@ -72,6 +73,7 @@ struct WhyPage: Sendable {
     /// The last turn's result, when it is one that an operator should know of. A comparison of timelines, or the next attempt to
     /// start PostgreSQL, does not end the trouble that it belongs to.
     private var trouble: String? {
+        if let rewindTrouble { return rewindTrouble }
         for case let turn? in log.entries.reversed().map(\.turn) {
             guard let reason = turn.steps.last?.verdict.decision.reason else { return nil }
             switch reason {

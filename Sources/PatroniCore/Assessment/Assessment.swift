@@ -123,7 +123,9 @@ package struct Assessment: Sendable {
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
         // A promotion ends the pause and replays what was received. A standby without a stream may have all there is.
         let isHarmless = answer?.isReplayPaused == true || hasNearlyAll(row)
-        let isFit = member.trouble == nil || isHarmless && member.trouble?.isGrave == false
+        // A delayed replica can be without trouble and yet lack WAL.
+        let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !hasNearlyAll(row)
+        let isFit = member.trouble == nil && !isStalled || isHarmless && member.trouble?.isGrave == false
         let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
         member.isCandidate = isFit && !isOutdated && !member.isSilent && mayLead && isSafe
         return member
@@ -141,9 +143,12 @@ package struct Assessment: Sendable {
     private func trouble(_ row: ClusterPage.Row, _ leader: ClusterPage.Row?, _ member: Member) -> Trouble? {
         let name = row.name
         if member.isSilent { return silence(of: name, leader) }
-        if let trouble = trouble(withState: row) { return trouble }
+        if let trouble = fullVolumeTrouble(of: name) ?? cloneTrouble(of: name) ?? trouble(withState: row) {
+            return trouble
+        }
+        let isDelayed = applyDelay(of: name) != nil
         // A standby that doesn't stream reports the timeline of its last restart point, which may be long past.
-        if row.state == "streaming", let own = row.timeline, let theirs = leader?.timeline, own < theirs {
+        if row.state == "streaming", !isDelayed, let own = row.timeline, let theirs = leader?.timeline, own < theirs {
             return Trouble(
                 brief: "still on timeline \(own)", says: "\(name) is still on timeline \(own).",
                 todo: "Wait some seconds. If it stays so, patronictl why tells the reason.")
@@ -158,6 +163,8 @@ package struct Assessment: Sendable {
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
         let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
         let reason = lacksStream ? facts.answers[name]?.why?["trouble"]?.string : nil
+        // After a restart or a timeline switch, PostgreSQL streams only when it has replayed the WAL that it already has.
+        if isDelayed, lacksStream, reason == nil { return nil }
         // A standby that says why it doesn't stream is behind for that reason.
         if reason == nil, let lag = row.progress?.current.lag, settings.maximumLagOnFailover > .zero,
             lag > settings.maximumLagOnFailover

@@ -38,9 +38,10 @@ extension Assessment {
             let todo =
                 now.settings.isPaused
                 ? now.afterFailure(of: leader)
-                : reason == nil
-                    ? "Wait some seconds. If it does not come back, read the server's log on \(leader.name)."
-                    : "Mend that; the agent starts it again by itself."
+                : now.fullVolumeTrouble(of: leader.name).map { "\($0.says) \($0.todo)" }
+                    ?? (reason == nil
+                        ? "Wait some seconds. If it does not come back, read the server's log on \(leader.name)."
+                        : "Mend that; the agent starts it again by itself.")
             return Headline(
                 .bad,
                 "Writes don't work. \(leader.name) leads, but PostgreSQL there \(Assessment.sentence(state)).",
@@ -88,7 +89,7 @@ extension Assessment {
             case .silent(let why):
                 return Headline(
                     .bad, "Writes don't work. PostgreSQL on \(leader) gives a new client no answer.",
-                    "Look at \(leader): is its disk full or frozen, is the postmaster stopped (kill -CONT)?\(now.evasion)",
+                    "Look at \(leader): is its disk full or frozen, is the postmaster stopped (kill -CONT)? Slow authentication or a locked system catalog has the same effect.\(now.evasion)",
                     items: why.isEmpty ? [] : [why])
             case .refused(let why):
                 return now.refusal(by: leader, why)
@@ -99,8 +100,7 @@ extension Assessment {
             guard let (leader, report) = now.writes, case .unasked(let why) = report.outcome else { return nil }
             return Headline(
                 .unknown, "Whether writes work is not known. PostgreSQL on \(leader) refuses the agent's login.",
-                "Correct the password in the agent's configuration, or pg_hba.conf by patronictl edit-config. PostgreSQL says: \(why)"
-            )
+                "\(RefusalAdvice.forAgent(why)) PostgreSQL says: \(why)")
         },
         HeadlineRule("read-only") { now in
             guard let (leader, report) = now.writes, case .readOnly(let setting) = report.outcome else { return nil }
@@ -128,17 +128,12 @@ extension Assessment {
     private func refusal(by leader: MemberName, _ message: String) -> Headline {
         let words = message.firstRange(of: "FATAL:").map { message[$0.upperBound...] } ?? message[...]
         let why = words.drop { $0 == " " }
-        func says(_ parts: String...) -> Bool { parts.contains { message.firstRange(of: $0) != nil } }
+        let lacksSpace = message.contains("No space left") || fullVolume(of: leader) != nil
         let todo =
-            if says("too many clients") {
-                "Not even superusers get in, psql neither. On \(leader), end sessions with kill PID (never kill -9): ps -ef shows them as \"postgres: …\". Then put a pooler in front of it."
-            } else if says("connections are taken", "connection slots") {
-                "End sessions that are not needed (pg_terminate_backend), or put a pooler in front of it."
-            } else if says("No space left") {
-                "Make room on \(leader), but delete nothing in the data directory.\(evasion)"
-            } else {
-                "Wait some seconds. If it stays so, read the server's log on \(leader)."
-            }
+            lacksSpace
+            ? "Make room on \(leader), but delete nothing in the data directory.\(evasion)"
+            : RefusalAdvice.forClients(message, on: leader, restart: key("r", "restart \(facts.scope) \(leader)"))
+                ?? "Fix the error. The server log on \(leader) has the details.\(evasion)"
         return Headline(.bad, "New clients can't write. PostgreSQL on \(leader) refuses them: \(why).", todo)
     }
 
@@ -204,6 +199,10 @@ extension Assessment {
                 .warning, now.working,
                 "The store does not answer this machine, so what stands below may be old: \(trouble)")
         },
+        HeadlineRule("leader-volume-is-full") { now in
+            guard let leader = now.leader, let trouble = now.fullVolumeTrouble(of: leader.name) else { return nil }
+            return Headline(.warning, now.working, "\(trouble.says) \(trouble.todo)")
+        },
         HeadlineRule("maintenance-mode") { now in
             guard let leader = now.leader, now.settings.isPaused else { return nil }
             return Headline(
@@ -229,6 +228,12 @@ extension Assessment {
             if now.members.count == 1 {
                 return Headline(.good, now.working, "Nothing to do. There is no replica that could take over.")
             }
+            if now.delayNotes.count == now.members.count - 1 {
+                return Headline(
+                    .warning, now.working,
+                    "No replica can take over if \(leader.name) fails. Add a replica without a delay.",
+                    items: now.delayNotes)
+            }
             let why =
                 now.lacksSynchronous
                 ? "none is synchronous. Wait some seconds; if it stays so, take the tag nosync off one of them"
@@ -244,7 +249,10 @@ extension Assessment {
             )
         },
         HeadlineRule("all-is-well") { now in
-            now.leader.map { _ in Headline(.good, now.working, "Nothing to do. \(now.candidateNames) can take over.") }
+            now.leader.map { _ in
+                Headline(
+                    .good, now.working, "Nothing to do. \(now.candidateNames) can take over.", items: now.delayNotes)
+            }
         },
     ]
 }

@@ -25,6 +25,7 @@ extension Agent {
             leaderUntil: leaderUntil,
             nextTurn: pace.lastTurn + settings.loopWait, hasWatchdogFailed: parts.leaseGuard.defect != nil)
         snapshot.program = .own
+        snapshot.conditions = look.conditions
         snapshot.slotProblems = look.slotProblems
         snapshot.conditions = look.conditions
         snapshot.sealing = contact.counts

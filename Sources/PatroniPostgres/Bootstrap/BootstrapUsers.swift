@@ -90,10 +90,7 @@ struct BootstrapUsers: Sendable {
         var login = connection
         // Both the socket and the loopback address are looked up as `localhost`.
         if login["host"] == nil { login["host"] = "localhost" }
-        var environment: [String: String]
-        do throws(FileError) {
-            environment = try await ServerConfiguration(server).passfileEnvironment(for: login)
-        } catch { throw .file(error) }
+        var environment = await ServerConfiguration(server).passfileEnvironment(for: login)
         environment["PGOPTIONS"] = "-c synchronous_commit=local -c statement_timeout=0"
         let result: ProgramResult
         do throws(ProgramError) {

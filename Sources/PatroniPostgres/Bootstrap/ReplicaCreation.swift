@@ -79,13 +79,7 @@ struct ReplicaCreation: Sendable {
         if methods.isEmpty { methods = ["basebackup"] }
         if connection == nil { methods = methods.filter(worksWithoutMember) }
         guard !methods.isEmpty else { throw .noMethodWithoutMember }
-        let environment: [String: String]
-        do throws(FileError) {
-            environment =
-                if let connection {
-                    try await ServerConfiguration(server).passfileEnvironment(for: connection)
-                } else { [:] }
-        } catch { throw .file(error) }
+        let environment = await ServerConfiguration(server).passfileEnvironment(for: connection ?? ConnectionString())
         let text = connection?.withoutPassword().text(version: server.version) ?? ""
         var failures: [String] = []
         for method in methods {

@@ -1,5 +1,8 @@
 // The file from which libpq takes the passwords of the tools and of the WAL receiver (CFG-262).
 
+import PatroniConfiguration
+import PatroniPlatform
+
 /// Lines of a password file.
 enum Passfile {
     /// One line for each host of a comma separated list; empty when there is no password to hand over.
@@ -22,6 +25,25 @@ enum Passfile {
     static func holds(_ text: String, _ connection: ConnectionString) -> Bool {
         lines(text) == lines(Self.text(for: connection))
     }
+
+    /// Writes the WAL receiver's password to `postgresql.pgpass`. If that fails, for example on a full or read-only volume, it
+    /// writes the password to the data directory, where it stays until a later call succeeds. Blocking.
+    static func write(_ connection: ConnectionString, for server: LocalServer) throws(FileError)
+        -> (path: String, isChanged: Bool, warning: String?)
+    {
+        let (writer, fallback) = (ServerFileWriter(files: server.files), fallbackPath(server.files))
+        do throws(FileError) {
+            let isChanged = try writer.write(server.settings.passfile, text(for: connection), mode: 0o600)
+            if server.settings.passfile != fallback { try? DurableFile.remove(fallback) }
+            return (server.settings.passfile, isChanged, nil)
+        } catch {
+            let isChanged = try writer.write(fallback, text(for: connection), mode: 0o600)
+            return (fallback, isChanged, "\(error); using password file \"\(fallback)\" instead")
+        }
+    }
+
+    /// Base backups and pg_rewind skip names that begin with `pgsql_tmp`, so the password is not copied.
+    static func fallbackPath(_ files: ServerFiles) -> String { files.data + "/pgsql_tmp.pgpass" }
 
     private static func lines(_ text: String) -> Set<Substring> { Set(text.split(separator: "\n")) }
 

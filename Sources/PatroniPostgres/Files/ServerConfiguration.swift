@@ -98,11 +98,15 @@ struct ServerConfiguration: Sendable {
         }
         try writer.createConfigurationDirectory()
         if server.settings.customConfigurationFile == nil { try writer.provideBase() }
+        var effective = server
         if let upstream = wanted.recovery?.upstream, upstream["password"] != nil {
-            note(.passfile, try writePassfile(upstream))
+            let passfile = try Passfile.write(upstream, for: server)
+            note(.passfile, passfile.isChanged)
+            effective.settings.passfile = passfile.path
+            if let warning = passfile.warning { change.warnings.append(warning) }
         }
-        let (text, warnings) = text(wanted)
-        change.warnings = warnings
+        let (text, warnings) = ServerConfiguration(effective, knownSettings: knownSettings).text(wanted)
+        change.warnings += warnings
         note(.configuration, try writer.write(files.configuration, text))
         if !wanted.keepsExistingRecovery {
             let automatic = try? FileReading.text(files.automaticConfiguration, limit: ServerFileWriter.limit)
@@ -157,15 +161,13 @@ struct ServerConfiguration: Sendable {
         }
     }
 
-    private func writePassfile(_ connection: ConnectionString) throws(FileError) -> Bool {
-        try writer.write(server.settings.passfile, Passfile.text(for: connection), mode: 0o600)
-    }
-
-    /// Writes the passfile for a tool and says what the tool needs in its environment; without password: nothing.
-    func passfileEnvironment(for connection: ConnectionString) async throws(FileError) -> [String: String] {
-        guard connection["password"] != nil else { return [:] }
-        _ = try await offPool { () throws(FileError) -> Bool in try writePassfile(connection) }
-        return ["PGPASSFILE": server.settings.passfile]
+    /// Writes the passfile for a tool and returns the environment variables that give the tool its password.
+    func passfileEnvironment(for connection: ConnectionString) async -> [String: String] {
+        guard let password = connection["password"] else { return [:] }
+        let path = server.settings.passfile
+        let written = await offPool { try? writer.write(path, Passfile.text(for: connection), mode: 0o600) }
+        // The data directory is no alternative here: pg_basebackup requires it to be empty.
+        return written == nil ? ["PGPASSWORD": password] : ["PGPASSFILE": path]
     }
 
     /// The content of the passfile that the running configuration names, for ``RunningRecovery``.

@@ -21,7 +21,7 @@ extension LocalDatabase {
         ).obstacle(by: deadline, time: time)
     }
 
-    private func segmentSize(by deadline: Moment) async -> UInt64? {
+    func segmentSize(by deadline: Moment) async -> UInt64? {
         let sql = "SELECT setting FROM pg_catalog.pg_settings WHERE name = 'wal_segment_size'"
         guard let row = try? await workConnection(by: deadline).query(sql, by: deadline).first else { return nil }
         return row[0].flatMap { UInt64($0) }.flatMap { $0 > 0 ? $0 : nil }

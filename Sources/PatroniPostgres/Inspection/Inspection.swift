@@ -11,6 +11,7 @@ actor Inspection {
     private let time: any TimeSource
     private var settings: PostgresSettings
     private var connection: SQLConnection?
+    private let login: BackgroundLogin
     private var standbyTimeline: StandbyTimeline?
     /// The newest timeline that this standby was seen on in the postmaster's life.
     private var newestTimeline: (timeline: Timeline, postmasterStart: WallTime)?
@@ -21,6 +22,13 @@ actor Inspection {
     private(set) var refusal: LoginRefusal?
     /// When the server last read its configuration files, by its last status.
     private(set) var reloaded: WallTime?
+    /// How the last status query failed. Meaningful only after a status of `unresponsive`.
+    private(set) var failure = StatusFailure.noResponse
+    /// `recovery_min_apply_delay` according to the last status; nil if replay is not delayed.
+    private(set) var applyDelay: String?
+
+    /// Shorter than a status query's deadline, so that a locked catalog causes an error instead of silence.
+    private static let lockTimeout = "SET lock_timeout = 1000"
 
     private struct StandbyTimeline {
         var timeline: Timeline
@@ -35,6 +43,7 @@ actor Inspection {
         self.settings = settings
         self.purpose = purpose
         self.time = time
+        login = BackgroundLogin(setup: Self.lockTimeout, time: time)
     }
 
     /// New settings count from the next connection on; the old one is closed when they reach the server differently.
@@ -44,7 +53,10 @@ actor Inspection {
     }
 
     /// Lets go of the connection, e.g. before the server is stopped: a smart shutdown waits for it.
-    func close() { connection = nil }
+    func close() async {
+        connection = nil
+        await login.cancel()
+    }
 
     // MARK: the status
 
@@ -55,15 +67,18 @@ actor Inspection {
     ) async -> ServerStatus {
         guard let postmaster, !postmaster.hasExited else { return .stopped }
         refusal = nil
+        failure = .noResponse
         // Before the first connection postmaster.pid is read: a server that starts would say no more than that file does.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
         do throws(SQLError) {
             let server = try await running(leaderTimeline: leaderTimeline, by: deadline)
-            if let problem = await writingProblem(by: deadline) { return .unresponsive(problem) }
-            return .running(server)
+            guard let problem = await writingProblem(by: deadline) else { return .running(server) }
+            failure = .storageFault
+            return .unresponsive(problem)
         } catch {
             if postmaster.hasExited { return .stopped }
             refusal = LoginRefusal(error)
+            failure = StatusFailure(error)
             switch error {
             case .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): return .starting
             case .cannotConnect, .server, .timedOut, .connectionLost, .cancelled:
@@ -85,6 +100,7 @@ actor Inspection {
         }
         var server = answer.server
         reloaded = answer.reloaded
+        applyDelay = answer.applyDelay
         if case .primary(let flushed) = server.recovery, let inserted = answer.inserted {
             waiting = writes.look(flushed: flushed, inserted: inserted, at: time.now)
         } else {
@@ -104,7 +120,7 @@ actor Inspection {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
             // No standby has to confirm this write: whether replication works is another question.
-            _ = try await connection.query("SET synchronous_commit = local", by: deadline)
+            _ = try await connection.execute("SET synchronous_commit = local; \(Self.lockTimeout)", by: deadline)
             _ = try await connection.query(
                 "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')", by: deadline)
             await connection.close()
@@ -148,7 +164,7 @@ actor Inspection {
         if let connection {
             do throws(SQLError) { return try await ask(connection) } catch { if error != .wasClosed { throw error } }
         }
-        let opened = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
+        let opened = try await login.connect(settings.localConnection(purpose), by: deadline)
         connection = opened
         return try await ask(opened)
     }

@@ -19,7 +19,8 @@ enum StatusQuery {
          CASE WHEN r.latest_end_lsn IS NULL THEN NULL ELSE r.received_tli END AS received_timeline,
          r.sender_host, r.sender_port, current_setting('restore_command') AS restore_command,
          \(SQLRow.epoch("pg_postmaster_start_time()")) AS started, \(SQLRow.epoch("pg_conf_load_time()")) AS reloaded,
-         current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline
+         current_setting('server_version_num') AS version, c.timeline_id AS checkpoint_timeline,
+         current_setting('recovery_min_apply_delay') AS apply_delay
          FROM pg_stat_get_wal_receiver() AS r, pg_control_checkpoint() AS c
         """)
 
@@ -32,6 +33,8 @@ enum StatusQuery {
         var inserted: LSN?
         /// When this session last read the configuration files.
         var reloaded: WallTime?
+        /// `recovery_min_apply_delay` of a standby, with its unit; nil if replay is not delayed.
+        var applyDelay: String?
 
         init?(_ row: SQLRow) {
             func timeline(_ name: String) -> Timeline? { row.int(name).flatMap { Timeline(number: $0) } }
@@ -43,6 +46,7 @@ enum StatusQuery {
             let recovery: RunningServer.Recovery
             if row.bool("in_recovery") {
                 recovery = .standby(Self.progress(row))
+                applyDelay = row["apply_delay"] == "0" ? nil : row["apply_delay"]
             } else {
                 guard let written = row.lsn("written") else { return nil }
                 recovery = .primary(position: written)

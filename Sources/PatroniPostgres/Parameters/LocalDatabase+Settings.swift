@@ -99,8 +99,8 @@ extension LocalDatabase {
     /// A connection for work that may take longer than a status query; kept for the next time.
     func workConnection(by deadline: Moment) async throws(SQLError) -> SQLConnection {
         if let work, await work.isOpen { return work }
-        let opened = try await SQLConnection.open(
-            reaching.localConnection(.patroni, statementTimeout: false), by: deadline, time: time)
+        let opened = try await workLogin.connect(
+            reaching.localConnection(.patroni, statementTimeout: false), by: deadline)
         work = opened
         return opened
     }

@@ -228,10 +228,7 @@ struct Rewind: Sendable {
         }
         await keep()
         let connection = source(leader)
-        var environment: [String: String]
-        do throws(FileError) {
-            environment = try await ServerConfiguration(server).passfileEnvironment(for: connection)
-        } catch { return .failed(error.description, isFinal: false) }
+        var environment = await ServerConfiguration(server).passfileEnvironment(for: connection)
         environment["PGOPTIONS"] = SessionParameters(version: server.version).options
         let text = connection.withoutPassword().text(version: server.version)
         logger.info("running pg_rewind from \(Redaction.text(text))")

@@ -41,6 +41,7 @@ extension LocalDatabase {
         await reading.update(settings)
         let parameters = wanted.parameters
         try await correctAccess()
+        await removeBlankLockFiles(socketDirectories: parameters["unix_socket_directories"])
         if wanted.recovery != nil { await forgetSkippedTimelines(server) }
         try await write(wanted, server)
         let launch = PostmasterLaunch(
@@ -67,7 +68,9 @@ extension LocalDatabase {
             if Permission.current.isCalledOff { throw JobFailure("called off while starting") }
             log.warning("PostgreSQL is still starting after \(timeout.wholeSeconds) s")
         case .exited(let status):
-            throw await startFailure(launch, server, status: status, formerList: formerList)
+            let failure = await startFailure(launch, server, status: status, formerList: formerList)
+            if parameters["unix_socket_directories"] == nil { await removeBlankLockFilesInDefaultDirectories(server) }
+            throw failure
         }
     }
 

@@ -29,6 +29,7 @@ extension LocalDatabase {
         // The connection may be waiting for a server that does not answer any more.
         if let work { Task { await work.close() } }
         work = nil
+        await workLogin.cancel()
     }
 
     /// How often a stop that takes longer is checked.

@@ -80,6 +80,11 @@ package actor LocalDatabase: ManagedServer {
     /// Vacuum on the primary must not outrun logical slots (HA-276).
     var enforcesHotStandbyFeedback = false
     var work: SQLConnection?
+    let workLogin: BackgroundLogin
+    let livenessMonitor: LivenessMonitor
+    /// Why the last attempt to run pg_rewind was postponed.
+    var rewindObstacle: String?
+    var erasedRecord: TornRecord?
     /// True until a first look has found no program of an earlier agent: later programs in the data directory are this agent's.
     private var mayHaveStrays = true
     private var knownBeginning: (timeline: Timeline, start: WallTime?, row: TimelineHistory.Row)?
@@ -116,6 +121,8 @@ package actor LocalDatabase: ManagedServer {
         inspection = Inspection(configuration.postgres, .heartbeat, time: time)
         reading = Inspection(configuration.postgres, .restAPI, time: time)
         dataSize = DataSize(time: time)
+        workLogin = BackgroundLogin(time: time)
+        livenessMonitor = LivenessMonitor(time: time)
         (exits, news) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
     }
 
@@ -154,6 +161,7 @@ package actor LocalDatabase: ManagedServer {
                 await inspection.status(of: postmaster, leaderTimeline: leaderTimeline, by: deadline)
             }
         let status = await seen(answer, by: deadline)
+        await monitorLiveness(after: status)
         if let running = status.running {
             serverVersion = running.version
             if running.refusal == nil { noticeReload(at: await inspection.reloaded) }
@@ -169,6 +177,7 @@ package actor LocalDatabase: ManagedServer {
             connectAddress: place?.connectAddress, convertedDatabase: convertedDatabase)
         look.hasPromotionRequest = await trackPromotionRequest(status, by: deadline)
         look.isSuspended = postmaster?.isSuspended == true
+        look.conditions = await conditions(by: deadline)
         return look
     }
 

@@ -122,6 +122,9 @@ struct WriteTrial: Sendable {
     private static func outcome(of error: SQLError) -> WriteReport.Outcome {
         switch error {
         case .cannotConnect(.timedOut, _), .timedOut, .connectionLost, .cancelled: .silent("")
+        // Insufficient resources, system errors and internal errors are not specific to the agent's role or database.
+        case .cannotConnect(.denied(let state), let message) where ["53", "58", "XX"].contains(where: state.hasPrefix):
+            .refused(message)
         case .cannotConnect(.authentication, let message), .cannotConnect(.denied, let message): .unasked(message)
         case .cannotConnect(_, let message): .refused(message)
         case .server(let complaint): .refused(complaint.message)

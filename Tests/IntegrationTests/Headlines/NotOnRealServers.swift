@@ -18,6 +18,8 @@ extension RealSituation {
                 "a session has crashed, and PostgreSQL recovers":
                     "an idle server is back within milliseconds, before a client can ask",
                 "the disk is full": "needs a file system of its own, and so root",
+                "the server's files in /dev/shm were removed": "needs a private /dev/shm",
+                "the agent's database does not exist": "the shared cluster uses the database postgres",
             ])
         + missing(
             "The leader is in trouble",
@@ -59,6 +61,10 @@ extension RealSituation {
                 "a replica reads from the archive": "only while an archive has what the leader has removed",
                 "a replica has the tag nostream, and so reads from the archive only": "as above",
                 "a replica is on an old timeline": "over with the next turn of its agent",
+                "a replica's volume is full": "needs a file system of its own",
+                "a base backup fails on a damaged page": "would damage the shared cluster",
+                "a delayed replica has not replayed the last switchover yet": "the shared cluster would not recover",
             ])
+        + missing("Writes work", ["the leader's volume is full": "needs a file system of its own"])
         + missing("Standby clusters", ["it receives nothing": "the leader knows why after its next turn"])
 }

@@ -22,6 +22,7 @@ extension Scene {
         },
         Scene("synchronous_mode: on, one synchronous standby") { now in now.synchronous(.on, "pg2") },
         Scene("synchronous_mode: quorum") { now in now.synchronous(.quorum, "pg2", "pg3") },
+        Scene("the leader's volume is full") { now in now.why("pg1", "full_volume", "/var/lib/postgresql/data") },
         Scene("maintenance mode") { now in now.settings.isPaused = true },
         Scene("no replica may lead") { now in
             for name in ["pg2", "pg3"] as [MemberName] { now.change(name) { $0.tags = Tags(["nofailover": true]) } }
@@ -71,6 +72,10 @@ extension Scene {
         Scene("the disk is full") { now in
             now.writes(.refused("could not extend file \"base/5/16396\": No space left on device"))
         },
+        Scene("the server's files in /dev/shm were removed") { now in
+            now.writes(.refused("could not open shared memory segment \"/PostgreSQL.2265\": No such file or directory"))
+        },
+        Scene("the agent's database does not exist") { now in now.writes(.unasked("database \"ops\" does not exist")) },
         Scene("PostgreSQL refuses the agent's own login") { now in
             now.writes(.unasked("password authentication failed for user \"postgres\""))
         },
@@ -316,6 +321,15 @@ extension Scene {
         },
         Scene("a replica has the tag nostream, and so reads from the archive only") { now in
             now.change("pg3") { ($0.replicationState, $0.tags) = ("in archive recovery", Tags(["nostream": true])) }
+        },
+        Scene("a replica's volume is full") { now in now.why("pg3", "full_volume", "/var/lib/postgresql/data") },
+        Scene("a base backup fails on a damaged page") { now in
+            now.state("pg3", .creatingReplica)
+            now.why("pg3", "clone_failure", "pg_basebackup: error: checksum error occurred")
+        },
+        Scene("a delayed replica has not replayed the last switchover yet") { now in
+            now.change("pg3") { ($0.replicationState, $0.timeline, $0.position) = (nil, Timeline(2), LSN(7_109_184)) }
+            now.why("pg3", "apply_delay", "1h")
         },
         Scene("a replica is on an old timeline") { now in now.change("pg3") { $0.timeline = Timeline(2) } },
     ]

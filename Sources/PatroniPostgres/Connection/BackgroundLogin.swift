@@ -1,0 +1,80 @@
+// A login that continues after its caller's deadline, for connections that the agent keeps.
+
+import PatroniCore
+import PatroniPlatform
+
+/// Logins can take longer than one HA loop cycle (DNS, LDAP, a locked catalog). If every cycle started a new attempt, none
+/// would finish, and the abandoned backends would use up `max_connections`. At most one attempt is in progress.
+actor BackgroundLogin {
+    private struct Outcome: Sendable {
+        var result: Result<SQLConnection, SQLError>
+        var at: Moment
+    }
+
+    private struct Attempt {
+        var parameters: ConnectionString
+        var outcome: PendingAnswer<Outcome>
+        var task: Task<Void, Never>
+    }
+
+    private static let timeout: Duration = .seconds(30)
+    /// An older failure no longer describes the server.
+    private static let failureLifetime: Duration = .seconds(3)
+
+    private let time: any TimeSource
+    private let setup: String?
+    private var attempt: Attempt?
+
+    /// `setup` is a script that runs on each new connection.
+    init(setup: String? = nil, time: any TimeSource) {
+        self.setup = setup
+        self.time = time
+    }
+
+    deinit { attempt?.task.cancel() }
+
+    /// Waits for the attempt that is in progress, or starts one. Concurrent callers receive the same connection.
+    func connect(_ parameters: ConnectionString, by deadline: Moment) async throws(SQLError) -> SQLConnection {
+        if let earlier = attempt, await isObsolete(earlier, parameters), attempt?.outcome === earlier.outcome {
+            cancel()
+        }
+        let current = attempt ?? start(parameters)
+        attempt = current
+        let outcome = await withTaskCancellationHandler { [time, answer = current.outcome] in
+            await answer.value(by: deadline, time: time)
+        } onCancel: { [task = current.task] in
+            task.cancel()
+        }
+        guard let outcome else { throw .cannotConnect(.timedOut, message: "the login did not finish in time") }
+        if attempt?.outcome === current.outcome { attempt = nil }
+        return try outcome.result.get()
+    }
+
+    func cancel() {
+        attempt?.task.cancel()
+        attempt = nil
+    }
+
+    private func isObsolete(_ attempt: Attempt, _ parameters: ConnectionString) async -> Bool {
+        if attempt.parameters != parameters { return true }
+        guard let outcome = attempt.outcome.given else { return false }
+        switch outcome.result {
+        case .success(let connection): return await !connection.isOpen
+        case .failure: return time.now - outcome.at > Self.failureLifetime
+        }
+    }
+
+    private func start(_ parameters: ConnectionString) -> Attempt {
+        let outcome = PendingAnswer<Outcome>()
+        let task = Task { [time, setup] in
+            let result = await Result.of { () async throws(SQLError) -> SQLConnection in
+                let deadline = time.now + Self.timeout
+                let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
+                if let setup { try await connection.execute(setup, by: deadline) }
+                return connection
+            }
+            outcome.give(Outcome(result: result, at: time.now))
+        }
+        return Attempt(parameters: parameters, outcome: outcome, task: task)
+    }
+}

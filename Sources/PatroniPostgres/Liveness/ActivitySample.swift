@@ -1,0 +1,87 @@
+// What a server is doing, read from /proc and pg_wal. Needs no login, no catalog access and no lock.
+
+import PatroniCore
+import PatroniPlatform
+
+struct ActivitySample: Sendable {
+    /// One child of the postmaster.
+    struct Process: Sendable {
+        var startTicks: UInt64
+        var title: String
+        /// As in `/proc/PID/stat`.
+        var state: Character
+        /// Voluntary context switches: the count grows whenever the process wakes up and waits again.
+        var wakeUps: UInt64
+        var cpuTime: Duration
+    }
+
+    var at: Moment
+    var processes: [Int32: Process]
+    var segments: [String: FileStamp]
+}
+
+extension ActivitySample {
+    /// Blocks for as long as the WAL volume does.
+    init(postmaster: Int32, walDirectory: String, at: Moment) {
+        self.init(at: at, processes: [:], segments: [:])
+        for child in ProcessTable.children(of: postmaster) { processes[child.pid] = Process(reading: child) }
+        for name in (try? FileReading.names(in: walDirectory)) ?? [] where WalArchiving.isSegment(name) {
+            segments[name] = FileStamp("\(walDirectory)/\(name)")
+        }
+    }
+
+    /// The strongest sign of life between `earlier` and this sample.
+    func signOfLife(since earlier: ActivitySample, failure: StatusFailure) -> SignOfLife? {
+        if segments.contains(where: { name, stamp in earlier.segments[name].map { $0 != stamp } ?? false }) {
+            return .walWritten
+        }
+        let pairs = processes.compactMap { pid, new -> (old: Process, new: Process)? in
+            guard let old = earlier.processes[pid], old.startTicks == new.startTicks, new.state != "T" else {
+                return nil
+            }
+            return (old, new)
+        }
+        // Sessions can still read from memory, and wait for locks, when storage has failed.
+        let isBlockedOnStorage = pairs.contains { $0.new.state == "D" && $0.new.wakeUps == $0.old.wakeUps }
+        if failure == .storageFault || isBlockedOnStorage { return nil }
+        if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) { return .lockWait }
+        if pairs.contains(where: { $0.new.hasWorked(since: $0.old, interval: at - earlier.at) }) {
+            return .sessionsWorking
+        }
+        return pairs.contains(where: \.new.isAuthenticating) ? .slowLogin : nil
+    }
+}
+
+extension ActivitySample.Process {
+    /// Nil if the process has exited. Blocking.
+    fileprivate init?(reading entry: ProcessEntry) {
+        guard let stat = try? FileReading.text("/proc/\(entry.pid)/stat"),
+            let status = try? FileReading.text("/proc/\(entry.pid)/status"),
+            let title = ProcessTable.commandLine(of: entry.pid).first, let nameEnd = stat.lastIndex(of: ")")
+        else { return nil }
+        // utime and stime are fields 14 and 15, in units of 10 ms. The command name is field 2.
+        let ticks = stat[nameEnd...].split(separator: " ").dropFirst(12).prefix(2).compactMap { Int64($0) }
+        let switches = status.split(separator: "\n").first { $0.hasPrefix("voluntary_ctxt_switches:") }
+        self.init(
+            startTicks: entry.startTicks, title: title.trimmed, state: entry.state,
+            wakeUps: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
+            cpuTime: .milliseconds(ticks.reduce(0, +) * 10))
+    }
+
+    /// A backend has the postmaster's command line until it has read the startup packet.
+    fileprivate var isAuthenticating: Bool { !title.hasPrefix("postgres: ") || title.hasSuffix(" authentication") }
+
+    /// Other lock waits do not count: in a hung server, sessions queue behind the hung holder of a lock.
+    fileprivate var isLoginWaitingForLock: Bool {
+        title.hasSuffix(" startup waiting") || title.hasSuffix(" authentication waiting")
+    }
+
+    /// Whether a client session has finished a command or is computing one. Wake-ups alone prove nothing, because signals and
+    /// retry loops also wake a backend that is stuck.
+    fileprivate func hasWorked(since old: Self, interval: Duration) -> Bool {
+        guard ServerProcess(pid: 0, title: title).isClientBackend else { return false }
+        if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }
+        // With update_process_title off, the title ends with the client's address: `[local]` or `10.0.0.7(4711)`.
+        return wakeUps > old.wakeUps && [" idle", " idle in transaction", "]", ")"].contains(where: title.hasSuffix)
+    }
+}

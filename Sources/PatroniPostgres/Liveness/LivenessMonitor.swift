@@ -1,0 +1,78 @@
+// Collects signs of life while the status query fails, and makes the final check before a primary is killed.
+
+import PatroniCore
+import PatroniPlatform
+
+actor LivenessMonitor {
+    /// An uninterrupted series of failed status queries.
+    private struct Outage {
+        var postmaster: Postmaster
+        var began: Moment
+        var failure: StatusFailure
+        var sample: ActivitySample?
+        var liveness = Liveness.noSign
+    }
+
+    /// Covers DNS and LDAP timeouts. If logins take longer and no session is working, the server serves nobody.
+    private static let slowLoginLimit: Duration = .seconds(15)
+    /// Shorter than the shortest timeout of the rule that kills a primary.
+    private static let recent: Duration = .seconds(4)
+
+    private let time: any TimeSource
+    private var outage: Outage?
+    /// There is at most one, so that a hung volume blocks only one thread.
+    private var sampling: PendingAnswer<Void>?
+
+    init(time: any TimeSource) { self.time = time }
+
+    func reset() { outage = nil }
+
+    /// Starts a sample in the background, because the failed query has used up the caller's time.
+    func record(_ failure: StatusFailure, of postmaster: Postmaster) {
+        if outage?.postmaster.pid != postmaster.pid {
+            outage = Outage(postmaster: postmaster, began: time.now, failure: failure)
+        }
+        // After a storage fault, a query that merely times out is no improvement.
+        if outage?.failure != .storageFault { outage?.failure = failure }
+        startSample()
+    }
+
+    /// Returns the most recent sign of life. Unless there was one moments ago, `query` runs first and a new sample is taken.
+    func check(
+        _ postmaster: Postmaster, by deadline: Moment, query: @Sendable (Moment) async -> Bool
+    ) async -> Liveness {
+        if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
+        if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.recent { return outage?.liveness ?? .noSign }
+        // A server whose storage has failed still answers queries from memory.
+        let hasAnswered = outage?.failure == .storageFault ? false : await query(time.now + (deadline - time.now) / 4)
+        let isSampled = await startSample()?.value(by: deadline, time: time) != nil
+        if hasAnswered, isSampled { outage?.liveness = .seen(.queryAnswered, at: time.now) }
+        return outage?.liveness ?? .noSign
+    }
+
+    @discardableResult
+    private func startSample() -> PendingAnswer<Void>? {
+        guard sampling == nil, let postmaster = outage?.postmaster else { return sampling }
+        let done = PendingAnswer<Void>()
+        sampling = done
+        Task { [time] in
+            let sample = await offPool {
+                ActivitySample(
+                    postmaster: postmaster.pid, walDirectory: postmaster.dataDirectory + "/pg_wal", at: time.now)
+            }
+            add(sample)
+            sampling = nil
+            done.give(())
+        }
+        return done
+    }
+
+    private func add(_ sample: ActivitySample) {
+        guard let current = outage, sample.at >= current.began else { return }
+        outage?.sample = sample
+        guard let earlier = current.sample, let sign = sample.signOfLife(since: earlier, failure: current.failure),
+            sign != .slowLogin || sample.at - current.began < Self.slowLoginLimit
+        else { return }
+        outage?.liveness = .seen(sign, at: sample.at)
+    }
+}

@@ -1,0 +1,55 @@
+// An incomplete WAL record at the timeline switch point, which keeps a replica from following the new leader.
+
+import Glibc
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+
+/// A primary that fails while it writes a record across a segment boundary, typically on a full volume, leaves the first part
+/// of that record behind. The new timeline begins where the record begins. A replica that has the first part requests the rest
+/// from the next segment, which the new leader has not reached, and waits until the leader has. pg_rewind finds nothing to do.
+struct TornRecord: Sendable, Hashable {
+    var timeline: Timeline
+    var position: LSN
+    var segmentSize: UInt64
+
+    private static let pageSize: UInt64 = 8192
+
+    /// Returns nil unless `standby` has replayed exactly up to the switch point and requests WAL beyond the leader's end.
+    static func find(
+        on standby: RunningServer, segmentSize: UInt64, leader: ConnectionString, by deadline: Moment,
+        time: any TimeSource = SystemTime()
+    ) async -> TornRecord? {
+        guard let timeline = standby.timeline, let progress = standby.standby, !progress.isReplayPaused else {
+            return nil
+        }
+        let requested = LSN(progress.position.rawValue / segmentSize * segmentSize)
+        guard requested > progress.replayed,
+            let connection = try? await SQLConnection.open(leader, by: deadline, time: time),
+            let identity = try? await ReplicationCommands.identify(connection, by: deadline),
+            identity.timeline > timeline, identity.position < requested,
+            let text = try? await ReplicationCommands.timelineHistory(identity.timeline, on: connection, by: deadline)
+        else { return nil }
+        let history: TimelineHistory? = TimelineHistory(historyFile: text)
+        guard history?.rows.first(where: { $0.timeline == timeline })?.switchpoint == progress.replayed else {
+            return nil
+        }
+        return TornRecord(timeline: timeline, position: progress.replayed, segmentSize: segmentSize)
+    }
+
+    /// Sets the record's length to zero, which marks the end of WAL. Needs no free space. The server must be stopped. Blocking.
+    func erase(in walDirectory: String) throws(FileError) {
+        let piece = WALPiece(start: position, count: 4)
+        let path = "\(walDirectory)/\(piece.file(timeline, segment: segmentSize))"
+        var offset = piece.offset(segment: segmentSize)
+        // A record that starts a page follows the page header, which is longer on the first page of a segment.
+        if position.rawValue % Self.pageSize == 0 { offset += offset == 0 ? 40 : 24 }
+        let file = open(path, O_WRONLY | O_CLOEXEC)
+        guard file >= 0 else { throw FileError("open", path, .last) }
+        defer { close(file) }
+        let zeros = [UInt8](repeating: 0, count: piece.count)
+        guard pwrite(file, zeros, zeros.count, off_t(offset)) == zeros.count, fsync(file) == 0 else {
+            throw FileError("write", path, .last)
+        }
+    }
+}

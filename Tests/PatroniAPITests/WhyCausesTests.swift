@@ -1,0 +1,44 @@
+// `GET /why` reports lasting causes while the agent is retrying.
+
+import PatroniCore
+import PatroniPorts
+import Testing
+
+@testable import PatroniAPI
+
+@Suite("Causes in /why") struct WhyCausesTests {
+    private func page(_ state: MemberState, after job: Job, _ outcome: JobOutcome, _ conditions: ServerConditions)
+        -> JSONObject
+    {
+        var snapshot = StatusSnapshot.replica()
+        (snapshot.state, snapshot.server, snapshot.conditions) = (state, .stopped, conditions)
+        let (now, wallTime) = (snapshot.serverSeen, WallTime(secondsSince1970: 0))
+        var memory = Memory()
+        memory.ended(job, outcome, at: now, settings: ClusterSettings())
+        let observation = Observation(
+            now: now, wallTime: wallTime, me: "p1", store: .cluster(Cluster()), directory: .empty, server: .stopped)
+        var log = FlightLog()
+        _ = log.note(TurnRecord(observation: observation, memory: memory, steps: []), role: .replica)
+        return WhyPage(snapshot: snapshot, log: log, now: wallTime).json
+    }
+
+    @Test func `a failed rewind recommends reinit until a reinit is in progress`() {
+        let (job, failure) = (Job.rewind(from: "p0"), JobOutcome.failed("pg_rewind: no common ancestor"))
+        let trouble = page(.startFailed, after: job, failure, ServerConditions())["trouble"]?.string
+        #expect(trouble?.hasSuffix("(patronictl reinit): pg_rewind: no common ancestor") == true)
+        #expect(page(.creatingReplica, after: job, failure, ServerConditions())["trouble"] == nil)
+    }
+
+    @Test func `a postponed rewind has a reason`() {
+        let conditions = ServerConditions(fullVolume: "/data", rewindObstacle: "the volume is full")
+        let page = page(.stopped, after: .rewind(from: "p0"), .cancelled, conditions)
+        #expect(page["trouble"] == "could not run pg_rewind: the volume is full")
+        #expect(page["full_volume"] == "/data")
+    }
+
+    @Test func `a failed clone is reported during the next attempt`() {
+        let (job, failure) = (Job.reinitialize(from: .leader("p0")), JobOutcome.failed("checksum error"))
+        #expect(page(.creatingReplica, after: job, failure, ServerConditions())["clone_failure"] == "checksum error")
+        #expect(page(.running, after: job, failure, ServerConditions())["clone_failure"] == nil)
+    }
+}

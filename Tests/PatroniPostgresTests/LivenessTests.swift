@@ -1,0 +1,137 @@
+// A busy primary shows signs of life while the status query fails; a hung one does not.
+
+import Glibc
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+@Suite("Liveness", .fewAtATime) struct LivenessTests {
+    /// Checks, with a status query that always fails, until `sign` is reported.
+    private func expect(_ sign: SignOfLife, of postmaster: Postmaster, while work: () async throws -> Void = {})
+        async throws
+    {
+        try await eventually("\(sign)") {
+            let monitor = LivenessMonitor(time: time)
+            _ = await monitor.check(postmaster, by: soon()) { _ in false }
+            try await work()
+            guard case .seen(let seen, _) = await monitor.check(postmaster, by: soon(), query: { _ in false }) else {
+                return false
+            }
+            return seen == sign
+        }
+    }
+
+    private func connect(_ server: TestServer) async throws -> SQLConnection {
+        try await SQLConnection.open(server.settings.localConnection(.patroni, statementTimeout: false), by: soon())
+    }
+
+    @Test func `a locked catalog is a sign of life, with and without a kept connection`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start()
+            let inspection = Inspection(server.settings, .heartbeat)
+            #expect(await inspection.status(of: postmaster, by: soon()).isPrimary)
+            let client = try await connect(server)
+            try await client.execute("VACUUM FULL pg_proc", by: soon())
+            try await client.execute("BEGIN; LOCK TABLE pg_class IN ACCESS EXCLUSIVE MODE", by: soon())
+            #expect(await inspection.status(of: postmaster, by: soon()).running == nil)
+            #expect(await inspection.failure == .lockTimeout)
+
+            await inspection.close()
+            for _ in 0..<5 { _ = await inspection.status(of: postmaster, by: time.now + .milliseconds(50)) }
+            try await expect(.lockWait, of: postmaster)
+            #expect(await postmaster.children().count { $0.title.contains("startup waiting") } == 1)
+            try await client.execute("COMMIT", by: soon())
+            #expect(await inspection.status(of: postmaster, by: soon()).isPrimary)
+        }
+    }
+
+    @Test func `a login that takes longer than one status query finishes in the background`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start([("pre_auth_delay", "2")])
+            let inspection = Inspection(server.settings, .heartbeat)
+            func status() async -> ServerStatus {
+                await inspection.status(of: postmaster, by: time.now + .milliseconds(300))
+            }
+            #expect(await status().running == nil)
+            try await eventually("the login") { await status().isPrimary }
+        }
+    }
+
+    @Test func `working sessions and WAL are signs of life, and a frozen server has none`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start()
+            let client = try await connect(server)
+            try await expect(.sessionsWorking, of: postmaster) { try await client.execute("SELECT 1", by: soon()) }
+            try await expect(.walWritten, of: postmaster) {
+                try await client.execute("SELECT pg_logical_emit_message(true, '', '')", by: soon())
+            }
+            await postmaster.hold()
+            let monitor = LivenessMonitor(time: time)
+            for _ in 0..<3 { #expect(await monitor.check(postmaster, by: soon()) { _ in false } == .noSign) }
+            #expect(await postmaster.goOn(before: nil))
+            #expect(await monitor.check(postmaster, by: soon()) { _ in true } != .noSign)
+        }
+    }
+
+    @Test func `a server that cannot flush WAL is not saved by answering queries`() async throws {
+        try await withServer { server in
+            let postmaster = try await server.start()
+            await postmaster.hold()
+            let monitor = LivenessMonitor(time: time)
+            await monitor.record(.storageFault, of: postmaster)
+            await monitor.record(.noResponse, of: postmaster)
+            #expect(await monitor.check(postmaster, by: soon()) { _ in true } == .noSign)
+            #expect(await postmaster.goOn(before: nil))
+        }
+    }
+}
+
+@Suite("Activity samples") struct ActivitySampleTests {
+    private struct Change {
+        var activity: String
+        var state: Character = "S"
+        var wakeUps: UInt64 = 0
+        var cpuTime = Duration.zero
+    }
+
+    private func sign(_ changes: Change..., failure: StatusFailure = .noResponse) -> SignOfLife? {
+        var earlier = ActivitySample(at: Moment(nanoseconds: 0), processes: [:], segments: [:])
+        var later = ActivitySample(at: earlier.at + .seconds(3), processes: [:], segments: [:])
+        for (pid, change) in zip(Int32(1)..., changes) {
+            var process = ActivitySample.Process(
+                startTicks: 1, title: "postgres: shop: \(change.activity)", state: change.state, wakeUps: 0,
+                cpuTime: .zero)
+            earlier.processes[pid] = process
+            (process.wakeUps, process.cpuTime) = (change.wakeUps, change.cpuTime)
+            later.processes[pid] = process
+        }
+        return later.signOfLife(since: earlier, failure: failure)
+    }
+
+    private let reader = Change(activity: "app db [local] idle", wakeUps: 9)
+
+    @Test func `finished commands, long queries and logins count`() {
+        #expect(sign(reader) == .sessionsWorking)
+        #expect(sign(Change(activity: "app db 10.0.0.7(4711)", wakeUps: 9)) == .sessionsWorking)
+        #expect(sign(Change(activity: "app db [local] SELECT", cpuTime: .seconds(1))) == .sessionsWorking)
+        #expect(sign(Change(activity: "app db [local] authentication")) == .slowLogin)
+    }
+
+    @Test func `idle, stuck and auxiliary processes do not count`() {
+        #expect(sign(Change(activity: "app db [local] idle")) == nil)
+        #expect(sign(Change(activity: "app db [local] COMMIT", wakeUps: 150, cpuTime: .milliseconds(10))) == nil)
+        #expect(sign(Change(activity: "app db [local] UPDATE waiting")) == nil)
+        #expect(sign(Change(activity: "app db [local] startup waiting", state: "T")) == nil)
+        #expect(sign(Change(activity: "walwriter", wakeUps: 15, cpuTime: .seconds(1))) == nil)
+    }
+
+    @Test func `sessions do not count when storage has failed`() {
+        #expect(sign(reader, failure: .storageFault) == nil)
+        #expect(sign(reader, Change(activity: "walwriter", state: "D"), failure: .lockTimeout) == nil)
+        #expect(sign(reader, Change(activity: "walwriter", state: "D", wakeUps: 4)) == .sessionsWorking)
+    }
+}
