@@ -26,6 +26,8 @@ package enum Question: Sendable, Hashable, Codable {
     case upstream(FollowTarget)
     /// Which of these members still hear the leader, by their own answers.
     case whoHears(MemberName, [MemberName])
+    /// Check once more whether the unresponsive primary shows a sign of life.
+    case liveness
 }
 
 /// Something short that the shell does within the turn. Its outcome becomes a fact.

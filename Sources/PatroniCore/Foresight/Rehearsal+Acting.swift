@@ -12,6 +12,7 @@ extension Rehearsal {
         case .whoHears(let leader, let names):
             return .hearing(names.filter { self[$0]?.isThere == true && self[leader]?.isThere == true })
         case .upstream: return .upstream(.asWanted)
+        case .liveness: return .liveness(.noSign)
         case .failsafe(let circle, by: _): return askFailsafe(circle.keys.sorted(), index)
         }
     }

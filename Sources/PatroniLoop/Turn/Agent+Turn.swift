@@ -179,6 +179,7 @@ extension Agent {
         case .whoHears(let leader, let names):
             let members = names.compactMap(knownMember)
             return .hearing(await parts.members.whoHears(leader, among: members, by: now + .milliseconds(500)))
+        case .liveness: return .liveness(await parts.server.checkLiveness(by: now + .milliseconds(800)))
         case .upstream(let target):
             let (server, upstream, deadline) = (parts.server, upstream(target), now + Self.lookLimit)
             let found = await abandoning(by: deadline + Self.lookGrace, time: parts.time) {

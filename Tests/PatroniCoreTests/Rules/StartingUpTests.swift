@@ -65,6 +65,16 @@ import Testing
         }
     }
 
+    @Test func `the final check comes immediately before the kill`() {
+        var memory = Memory()
+        Self.silentFor(15)(&memory)
+        let decisions = Transcript.of(Self.leader, memory).decisions.drop { $0 != .ask(.statusOfPeers) }
+        #expect(
+            Array(decisions.prefix(3)) == [
+                .ask(.statusOfPeers), .ask(.liveness), .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive),
+            ])
+    }
+
     static let rows: [Row] = [
         Row(
             "busy for a moment", leader, memory: silentFor(5), fires: "not-answering/wait",
@@ -72,6 +82,15 @@ import Testing
         Row(
             "silent for half a ttl, and somebody can take over", leader, memory: silentFor(15),
             fires: "not-answering/give-way", then: .begins(.demote(.immediate))),
+        Row(
+            "the status query fails, but WAL is being written", leader, memory: silentFor(100),
+            world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(14)) }, fires: "not-answering/wait",
+            then: .settles(
+                .serverDoesNotAnswer("no answer in 2 s; PostgreSQL is left running because WAL is being written"))),
+        Row(
+            "the last sign of life is half a ttl old", leader, memory: silentFor(100),
+            world: { $0.liveness = .seen(.walWritten, at: .start - .seconds(15)) }, fires: "not-answering/give-way",
+            then: .begins(.demote(.immediate))),
         Row(
             "not yet half a ttl", leader, memory: silentFor(14), fires: "not-answering/wait",
             then: .settles(.serverDoesNotAnswer("no answer in 2 s"))),

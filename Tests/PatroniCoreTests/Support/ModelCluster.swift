@@ -129,6 +129,7 @@ struct ModelCluster {
                         .map { PeerStatus(name: $0.name, answer: self[$0.name].answer(at: now)) }))
             // Nobody takes part in sealed failover here; the simulator has it.
             case .ask(.whoHears): turn.learn(.hearing([]))
+            case .ask(.liveness): turn.learn(.liveness(.noSign))
             case .ask(.failsafe(let circle, by: _)): turn.learn(askFailsafe(circle, index))
             case .ask(.upstream(let target)):
                 turn.learn(.upstream(members[index].upstream == target ? .asWanted : .needsReload))

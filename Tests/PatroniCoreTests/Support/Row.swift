@@ -8,6 +8,7 @@ import Testing
 struct World: Sendable, Hashable {
     var peers: [PeerStatus] = [.silent("alpha"), .standby("beta"), .standby("gamma")]
     var hearing: [MemberName] = []
+    var liveness = Liveness.noSign
     var upstream: UpstreamState = .asWanted
     var failsafe: [FailsafeReply] = [.accepted("beta"), .accepted("gamma")]
     /// How long each question and each deed takes.
@@ -26,6 +27,7 @@ struct World: Sendable, Hashable {
             }
         }
         switch decision {
+        case .ask(.liveness): return .liveness(liveness)
         case .ask(.whoHears): return .hearing(hearing)
         case .act(.takeOver, _): return .leaderKey(.takeOver, acquisition, lease(acquisition))
         case .act(.reclaimLeaderKey, _): return .leaderKey(.reclaimLeaderKey, acquisition, lease(acquisition))
