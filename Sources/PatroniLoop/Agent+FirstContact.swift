@@ -42,15 +42,6 @@ extension Agent {
         storeSight.met()
         if cluster.leaderName == me { memory.formerAgentHasLed() }
     }
-
-    /// The store was away when this agent began, and is back: it may show another running agent of the same name.
-    func isNameTaken() async -> Bool {
-        guard !storeSight.hasBeenMet, let cluster else { return false }
-        meet(cluster)
-        // By now this agent itself answers at its own address.
-        guard let twin = cluster.member(me), twin.apiURL != local.restAPI.apiURL else { return false }
-        return await parts.members.isAlive(twin, by: now + .seconds(1))
-    }
 }
 
 /// The agent can't start; one line for the operator.

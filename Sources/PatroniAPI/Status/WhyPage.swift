@@ -21,7 +21,7 @@ struct WhyPage: Sendable {
         ]
         out["leader"] = JSON(snapshot.cluster?.leaderName?.text)
         out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
-        if let trouble { out["trouble"] = .string(trouble) }
+        if let trouble = trouble ?? snapshot.duplicateWarning { out["trouble"] = .string(trouble) }
         addCauses(to: &out)
         if let sealing { out["sealed_failover"] = .object(sealing) }
         out["last_change"] = stories.last.map { .object($0.json) } ?? .null
@@ -93,7 +93,7 @@ struct WhyPage: Sendable {
         let stories = log.stories
         var out = ""
         if let report = log.currentElection { out += report.text + "\n\n" }
-        if let trouble { out += "\(snapshot.name) says: \(trouble)\n\n" }
+        if let trouble = trouble ?? snapshot.duplicateWarning { out += "\(snapshot.name) says: \(trouble)\n\n" }
         guard let last = stories.last else {
             return out + "Nothing has changed at \(snapshot.name) since its agent started.\n"
         }

@@ -41,7 +41,9 @@ package struct RollbackDetector: Sendable, Hashable {
     /// Whether `view` lacks a change that this member has read or written. This proves a rollback only if `view` was read
     /// from the DCS's quorum after this value was copied.
     package func isAhead(of view: Cluster) -> Bool {
-        view.sync.version.precedes(sync.version) || view.successors.version.precedes(successorsVersion)
+        // A leader deletes `successors` when etcd is full, so only an older version of that key counts.
+        view.sync.version.precedes(sync.version)
+            || (view.successors.version ?? successorsVersion).precedes(successorsVersion)
             || view.newestTimeline < newestTimeline ?? Timeline(1) || isInitialized && view.initialize == .absent
     }
 

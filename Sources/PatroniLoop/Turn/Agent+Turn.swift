@@ -19,10 +19,6 @@ extension Agent {
         closeEndedJobs()
         hearFromGuard()
         let observation = await observe()
-        if await isNameTaken() {
-            log.critical("\(Reason.nameIsTaken.text(me))")
-            return .halt(.nameIsTaken, look.mayBeWritable ? .handingOver : .neverJoined)
-        }
         if await settleUpgrade() { return .settled(again: .zero) }
         deferHangDetection(at: observation.now)
         var turn = Turn(observation, memory)
@@ -76,6 +72,7 @@ extension Agent {
             storeSight.isSilent()
         }
         serverSight.see(await looked, since: began)
+        checkForDuplicates()
         if look.directory == .empty {
             serverSight.mayClone(withoutLeader: await parts.server.canCloneWithoutLeader())
         }
@@ -134,6 +131,8 @@ extension Agent {
         observation.streamObstacle = serverSight.receiver.obstacle
         observation.watchdogProblem = parts.leaseGuard.defect
         observation.sealing = sealingView
+        observation.nameConflict = storeSight.duplicates.conflict
+        observation.rollback = storeSight.rollbacks.rollback
         observation.hasPromotionRequest = look.hasPromotionRequest ? true : nil
         observation.suspendedSince = contact.hold.since
         return observation
@@ -157,7 +156,11 @@ extension Agent {
         storeSight.see(read, at: parts.time.wallTime)
         lease.look(at: read, me: me)
         // A standby has taken the key before the lease's end. No demotion ends the lease if the fencer has ended PostgreSQL.
-        if let leader = read.leader?.name, leader != me, lease.isValid(at: now) { giveLeaseUp() }
+        if let leader = read.leader?.name, leader != me, lease.isValid(at: now),
+            storeSight.rollbacks.rollback?.allowsReclaim(from: leader, at: now) != true
+        {
+            giveLeaseUp()
+        }
         contact.failsafe.read(read, at: now)
         await adopt(read.configuration)
         contact.allowance.look(

@@ -15,7 +15,8 @@ extension LocalDatabase {
         do throws(SQLError) {
             let server = try await reading.running(leaderTimeline: leaderTimeline, by: deadline)
             let senders = (try? await reading.walSenders(by: deadline)) ?? []
-            return ServerReading(status: .running(server), walSenders: senders, asked: asked)
+            let status = await unreplayedWAL.adding(to: .running(server), by: deadline)
+            return ServerReading(status: status, walSenders: senders, asked: asked)
         } catch {
             // Not when no server listens at the address: it may have ended since the loop looked.
             if let refusal = LoginRefusal(error), refusal.cause != .address {

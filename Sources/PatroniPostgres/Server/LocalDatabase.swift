@@ -24,6 +24,7 @@ package actor LocalDatabase: ManagedServer {
     let inspection: Inspection
     /// A connection for the REST API alone.
     let reading: Inspection
+    let unreplayedWAL: UnreplayedWAL
     /// Kills the server if this agent cannot stop it in time.
     let fencer: FencerGuard?
     var postmaster: Postmaster? { didSet { if let postmaster { fencer?.guards(postmaster.process) } } }
@@ -120,6 +121,7 @@ package actor LocalDatabase: ManagedServer {
             binDirectory: configuration.postgres.binDirectory, programNames: configuration.postgres.programNames)
         inspection = Inspection(configuration.postgres, .heartbeat, time: time)
         reading = Inspection(configuration.postgres, .restAPI, time: time)
+        unreplayedWAL = UnreplayedWAL(dataDirectory: configuration.postgres.dataDirectory, time: time)
         dataSize = DataSize(time: time)
         workLogin = BackgroundLogin(time: time)
         livenessMonitor = LivenessMonitor(time: time)
@@ -160,7 +162,7 @@ package actor LocalDatabase: ManagedServer {
             if let mystery { ServerStatus.unresponsive(mystery) } else {
                 await inspection.status(of: postmaster, leaderTimeline: leaderTimeline, by: deadline)
             }
-        let status = await seen(answer, by: deadline)
+        let status = await unreplayedWAL.adding(to: seen(answer, by: deadline), by: deadline)
         await monitorLiveness(after: status)
         if let running = status.running {
             serverVersion = running.version
