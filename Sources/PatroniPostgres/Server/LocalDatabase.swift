@@ -70,6 +70,7 @@ package actor LocalDatabase: ManagedServer {
     var slotPositions: [String: LSN] = [:]
     /// What the agent's log says already about the configured slots (HA-286, HA-287).
     var slotComplaints: [String] = []
+    var slotUpkeep = SlotUpkeep()
     /// Logical slots that this standby should have and lacks.
     var missingSlots: [String] = []
     /// The permanent logical slots of this member as they are configured; others are not copied (HA-274).
@@ -180,6 +181,7 @@ package actor LocalDatabase: ManagedServer {
         look.hasPromotionRequest = await trackPromotionRequest(status, by: deadline)
         look.isSuspended = postmaster?.isSuspended == true
         look.conditions = await conditions(by: deadline)
+        if cluster.useSlots, status.running != nil { look.slotProblems = slotUpkeep.problems }
         return look
     }
 
