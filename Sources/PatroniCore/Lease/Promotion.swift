@@ -141,7 +141,7 @@ package struct Promotion: Sendable, Hashable, Codable {
         case (.writeSync, .syncWritten(let outcome, let isOurs)): syncWritten(outcome, isOurs)
         case (.setNames, .namesSet): step = .claimTimeline
         case (.setNames(let names), .namesNotSet(let why)) where names != nil && terms?.needsNames == true:
-            tryAgain("synchronous_standby_names could not be set: \(why)")
+            tryAgain("synchronous_standby_names could not be set: \(why)", after: .seconds(1))
         case (.setNames, .namesNotSet): step = .claimTimeline
         case (.claimTimeline, .timelineClaimed(let claim)): step = .promote(claim)
         case (.claimTimeline, .timelineNotClaimed(let why)): tryAgain("the new timeline has no number yet: \(why)")
@@ -173,8 +173,8 @@ package struct Promotion: Sendable, Hashable, Codable {
         step = .releaseKey
     }
 
-    private mutating func tryAgain(_ why: String) {
+    private mutating func tryAgain(_ why: String, after delay: Duration = .milliseconds(200)) {
         ending = .postponed(why)
-        step = .pause(.milliseconds(200))
+        step = .pause(delay)
     }
 }
