@@ -74,8 +74,15 @@ struct LocalSQL: Sendable {
     @discardableResult
     func run(_ script: String, in database: String = "postgres") async throws(MachineFailure) -> String {
         let words = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", login(database)]
-        return String(try await host.asPostgres.run(words, input: script).filter { $0 != "\n" })
+        return String(try await host.asPostgres.run(words, input: Self.session + script).filter { $0 != "\n" })
     }
+
+    /// Overrides the defaults of an existing server under which the statements would fail.
+    private static let session = """
+        SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
+        SET statement_timeout = 0; SET lock_timeout = 0; SET ROLE NONE;
+
+        """
 
     func login(_ database: String = "postgres") -> String {
         "host=/var/run/postgresql port=\(port) user=postgres dbname=\(database)"
