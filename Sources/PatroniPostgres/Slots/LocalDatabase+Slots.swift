@@ -18,20 +18,67 @@ extension LocalDatabase {
                     wanted, ignored: IgnoredSlots(wishes.cluster, citusDatabase: settings.citus?.database),
                     // Until the store has a configuration, `ignore_slots` is not known: unknown slots stay, as in a pause.
                     isPaused: wishes.settings.isPaused || wishes.cluster.configuration == nil,
-                    mayCleanHorizons: wishes.mayCleanHorizons, connection, by: deadline
-                ) { database throws(SQLError) in try await self.connect(to: database, by: deadline) }
+                    mayCleanHorizons: wishes.mayCleanHorizons, connection, by: deadline,
+                    open: { database throws(SQLError) in try await self.connect(to: database, by: deadline) },
+                    spare: { await self.spared(among: $0, wanted, wishes) })
             }
             slotPositions = round.positions
+            report(round)
+            let missing = (round.missing + (await repairable(round, wishes, by: deadline))).sorted()
             // Other members wait for a slot that was made, and this one for a missing slot: the next turn starts at once. Moved
             // slots are no reason: they move all the time, and on a standby never beyond what it has replayed.
-            if round.hasMade || round.missing != missingSlots { news.yield() }
-            missingSlots = round.missing
+            if round.hasMade || missing != missingSlots { news.yield() }
+            missingSlots = missing
             logicalSlots = wanted.logical
-            for failure in round.failures { log.warning("replication slots: \(failure)") }
-            await judgeSlots(round.horizons, wishes, by: deadline)
+            await judgeSlots(round.horizons.filter { !round.stale.contains($0.key) }, wishes, by: deadline)
+            doubtfulSlots += round.stale
             if wishes.mayCleanHorizons { await dropLeftovers(round.leftovers, wishes, by: deadline) }
         } catch { log.warning("the replication slots could not be arranged: \(error)") }
         await enforceHotStandbyFeedback(wanted.needsHotStandbyFeedback)
+    }
+
+    private func spared(among slots: [ExistingSlot], _ wanted: WantedSlots, _ wishes: SlotWishes) -> Set<String> {
+        let names = Set(slots.map(\.name))
+        if wishes.settings.isPaused { slotUpkeep.unmanaged.enterMaintenanceMode() }
+        guard !wishes.settings.isPaused, wishes.cluster.configuration != nil, let postmaster else { return names }
+        let server = UnmanagedSlots.Server(
+            postmaster: postmaster.pid, version: serverVersion ?? 0,
+            isFollower: !wishes.isLeader && !wishes.cluster.isUnlocked)
+        let review = slotUpkeep.unmanaged.review(
+            slots, wanted: wanted, on: server, grace: wishes.settings.ttl, at: time.now)
+        for warning in review.warnings { log.warning("\(warning)") }
+        // The drop that was announced can be due in the next round.
+        if !review.warnings.isEmpty { news.yield() }
+        return names.subtracting(review.due)
+    }
+
+    /// Logs drops and new failures, and keeps the problems for the status page.
+    private func report(_ round: SlotRound) {
+        for case .drop(let slot, let reason) in round.performed {
+            log.warning("dropped replication slot \"\(slot)\": \(reason.rawValue)")
+        }
+        let stale = "needs WAL that this member does not have, and is copied again when its consumer has advanced"
+        let failures = round.failures + round.stale.map { "logical slot \"\($0)\" \(stale)" }
+        for failure in failures where !slotUpkeep.loggedFailures.contains(failure) {
+            log.warning("replication slots: \(failure)")
+        }
+        slotUpkeep.loggedFailures = Set(failures)
+        slotUpkeep.problems = round.problems.mapValues(Redaction.text)
+        for slot in round.missing { slotUpkeep.problems[slot] = "has not been copied from the primary yet" }
+        for slot in round.stale { slotUpkeep.problems[slot] = stale }
+    }
+
+    /// The stale slots that a new copy would repair. A copy restarts PostgreSQL, so it is not made in vain.
+    private func repairable(_ round: SlotRound, _ wishes: SlotWishes, by deadline: Moment) async -> [String] {
+        guard !round.stale.isEmpty, let leader = wishes.cluster.leaderMember?.endpoint, let server = try? await server()
+        else { return [] }
+        do throws(SQLError) {
+            return try await LogicalSlotCopy.usable(
+                round.stale, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline, time: time)
+        } catch {
+            log.warning("could not query the leader's logical slots: \(error)")
+            return []
+        }
     }
 
     private func connect(to database: String, by deadline: Moment) async throws(SQLError) -> SQLConnection {
@@ -67,7 +114,7 @@ extension LocalDatabase {
             let dropped = try await SlotKeeper.dropLeftovers(
                 names, madeAgainFrom: endpoint, server, workConnection(by: deadline), by: deadline, time: time)
             for slot in dropped {
-                log.info(
+                log.warning(
                     "Dropped the failover slot \(slot) of this server's time as the primary: \(leader.name)'s is copied"
                 )
             }

@@ -1,0 +1,88 @@
+// Slot maintenance on real servers: slots that users create, and configured slots that do not work.
+
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import TestSupport
+import Testing
+
+@testable import PatroniPostgres
+
+@Suite(.fewAtATime) struct SlotUpkeepTests {
+    private static func logical(_ database: String) -> JSON {
+        ["type": "logical", "database": .string(database), "plugin": "pgoutput"]
+    }
+
+    /// One round on `member`, in a cluster that `leader` leads.
+    @discardableResult
+    private func arrange(
+        _ database: LocalDatabase, on member: MemberName, leader: TestMember, slots: JSONObject,
+        positions: [String: LSN] = [:]
+    ) async -> ServerLook {
+        var cluster = Cluster()
+        var primary = Member(name: leader.server.name)
+        primary.connectionURL = "postgres://127.0.0.1:\(leader.endpoint.port)/postgres"
+        cluster.members = [primary]
+        cluster.leader = Leader(name: primary.name)
+        cluster.configuration = StoredConfiguration(values: ["slots": .object(slots)], version: KeyVersion(1))
+        cluster.status.slots = positions
+        let wishes = SlotWishes(
+            cluster: cluster, me: member, tags: Tags(), settings: ClusterSettings(), isLeader: member == primary.name,
+            mayCleanHorizons: true)
+        await database.arrangeSlots(wishes, by: soon())
+        return await database.look(leaderTimeline: nil, by: soon())
+    }
+
+    @Test func `a missing database affects only its own slot, and a user's slot is kept`() async throws {
+        let one = try TestMember("one") { $0.controlledParameters["wal_level"] = "logical" }
+        try await withMembers(one) {
+            try await one.bootstrap()
+            let log = RecordedWarnings()
+            let database = try await one.database(logger: log.logger)
+            let slots: JSONObject = ["a": Self.logical("absent"), "b": Self.logical("postgres")]
+            await arrange(database, on: "one", leader: one, slots: slots)
+            try await one.value("SELECT pg_create_logical_replication_slot('capture', 'pgoutput')")
+            await arrange(database, on: "one", leader: one, slots: slots)
+            let look = await arrange(database, on: "one", leader: one, slots: slots)
+            #expect(look.slots.keys.sorted() == ["b", "capture"])
+            #expect(Array(look.slotProblems.keys) == ["a"] && look.slotProblems["a"]?.contains("absent") == true)
+            #expect(log.containing("absent").count == 1 && log.containing("\"capture\"").count == 1)
+
+            await arrange(database, on: "one", leader: one, slots: [:])
+            #expect(
+                log.containing("\"b\" no longer belongs").count == 1 && log.containing("dropped replication").isEmpty)
+            let later = await arrange(database, on: "one", leader: one, slots: [:])
+            #expect(Array(later.slots.keys) == ["capture"] && later.slotProblems.isEmpty)
+            #expect(log.containing("dropped replication slot \"b\"").count == 1)
+        }
+    }
+
+    @Test func `a copy that lacks its WAL is reported, and copied again as soon as that helps`() async throws {
+        let one = try TestMember("one") { $0.controlledParameters["wal_level"] = "logical" }
+        let two = try TestMember("two") { $0.controlledParameters["wal_level"] = "logical" }
+        try await withMembers(one, two) {
+            try await one.bootstrap()
+            let created = try await one.value("SELECT lsn FROM pg_create_logical_replication_slot('feed', 'pgoutput')")
+            let positions = ["feed": try #require(LSN(created ?? ""))]
+            // A base backup begins in a new WAL segment.
+            try await two.clone(from: one)
+            let copy = try await LogicalSlotCopy.read(["feed"], from: one.endpoint, two.server, by: soon())
+            try copy.write(dataDirectory: two.server.files.data)
+            two.takeOwnership(of: ["pg_replslot/feed", "pg_replslot/feed/state"])
+            try await two.startFollowing(one)
+            let database = try await two.database()
+            let slots: JSONObject = ["feed": Self.logical("postgres")]
+
+            let look = await arrange(database, on: "two", leader: one, slots: slots, positions: positions)
+            #expect(look.slotProblems["feed"]?.contains("WAL") == true)
+            #expect(look.missingSlots.isEmpty, "a new copy would lack the same WAL")
+            try await eventually("the slot to be due for a new copy") {
+                try await one.value("CHECKPOINT")
+                try await one.value("SELECT pg_replication_slot_advance('feed', pg_current_wal_lsn())")
+                return await arrange(database, on: "two", leader: one, slots: slots, positions: positions).missingSlots
+                    == ["feed"]
+            }
+        }
+    }
+}
