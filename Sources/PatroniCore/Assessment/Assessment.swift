@@ -263,6 +263,8 @@ package struct Assessment: Sendable {
     func failure(of name: MemberName) -> String? {
         let why = facts.answers[name]?.why
         let failure = why?["last_failure"]
+        // If the member has to be reinitialized, failed starts are only a consequence.
+        if let trouble = why?["trouble"]?.string, trouble.contains(CopyAdvice.mark) { return trouble }
         switch facts.cluster.member(name)?.state {
         // The next task is under way: what failed was an earlier one.
         case .stopping: return nil

@@ -43,8 +43,10 @@ actor LivenessMonitor {
     ) async -> Liveness {
         if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
         if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.recent { return outage?.liveness ?? .noSign }
-        // A server whose storage has failed still answers queries from memory.
-        let hasAnswered = outage?.failure == .storageFault ? false : await query(time.now + (deadline - time.now) / 4)
+        // A server whose storage has failed still answers from memory, and waiting for a stopped one delays the failover.
+        let isStopped = await offPool(by: deadline) { ProcessTable.entry(postmaster.pid)?.isFrozen == true } ?? false
+        let skipsQuery = isStopped || outage?.failure == .storageFault
+        let hasAnswered = skipsQuery ? false : await query(time.now + (deadline - time.now) / 4)
         let isSampled = await startSample()?.value(by: deadline, time: time) != nil
         if hasAnswered, isSampled { outage?.liveness = .seen(.queryAnswered, at: time.now) }
         return outage?.liveness ?? .noSign

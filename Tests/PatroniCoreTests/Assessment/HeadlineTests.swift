@@ -34,6 +34,15 @@ import Testing
         }
     }
 
+    @Test(arguments: [MemberState.startFailed, .starting, .stopped])
+    func `a failed rewind is reported instead of the failed starts that follow it`(_ state: MemberState) {
+        var facts = Scene.healthy
+        facts.state("pg3", state)
+        facts.fail("pg3", "restarting after failure", "requested timeline 2 is not a child of this server's history")
+        facts.why("pg3", "trouble", .string(Reason.needsCopy("pg_rewind: could not read WAL record").text("pg3")))
+        #expect(Assessment(facts).headline.todo.contains("(patronictl reinit shop pg3)"))
+    }
+
     @Test func `a write report survives its way through JSON`() throws {
         for outcome: WriteReport.Outcome in [
             .written, .unconfirmed, .readOnly("x"), .refused("y"), .unasked("z"), .silent(""),
