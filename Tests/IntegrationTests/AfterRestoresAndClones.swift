@@ -22,6 +22,17 @@ extension IntegrationTests {
             try await Self.restoreAndClone(on: store)
         }
 
+        @Test(.edge, arguments: StoreKind.shared.filter { $0 == .etcd || $0 == .zookeeper })
+        func `a clone also exits on stores whose sessions work differently`(store: StoreKind) async throws {
+            let lab = try await Lab.shared.value
+            try await TestCluster.with(store, members: [lab.ours, lab.ours]) { cluster in
+                let leader = try await cluster.waitForLeader()
+                try await Self.expectCloneToExit(of: leader, in: cluster)
+                #expect(try await cluster.waitForLeader().name == leader.name)
+                #expect(try await leader.timeline() == 1)
+            }
+        }
+
         private static func restoreAndClone(on store: StoreKind) async throws {
             let lab = try await Lab.shared.value
             try await TestCluster.with(store, members: [lab.ours, lab.ours], options: options) { cluster in

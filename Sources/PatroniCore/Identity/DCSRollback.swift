@@ -2,6 +2,7 @@
 
 /// What this member knew before the DCS went back in time. It applies until a leader has rewritten the keys.
 package struct DCSRollback: Sendable, Hashable, Codable {
+    package var systemIdentifier: SystemIdentifier?
     package var formerSync: SyncState
     /// The timeline that the history recorded.
     package var formerTimeline: Timeline?
@@ -31,7 +32,7 @@ package struct RollbackDetector: Sendable, Hashable {
     private var successorsVersion: KeyVersion?
     private var recordedTimeline: Timeline?
     private var newestTimeline: Timeline?
-    private var isInitialized = false
+    private var systemIdentifier: SystemIdentifier?
     private var leader: MemberName?
     /// Since when `leader` has held the lock, counted from the rollback at the earliest.
     private var leaderSince: Moment?
@@ -44,7 +45,8 @@ package struct RollbackDetector: Sendable, Hashable {
         // A leader deletes `successors` when etcd is full, so only an older version of that key counts.
         view.sync.version.precedes(sync.version)
             || (view.successors.version ?? successorsVersion).precedes(successorsVersion)
-            || view.newestTimeline < newestTimeline ?? Timeline(1) || isInitialized && view.initialize == .absent
+            || view.newestTimeline < newestTimeline ?? Timeline(1)
+            || systemIdentifier != nil && view.initialize == .absent
     }
 
     /// - Parameter reclaimDeadline: Until when this member may accept writes, if it is the leader.
@@ -52,6 +54,7 @@ package struct RollbackDetector: Sendable, Hashable {
         // After a second restore, what the first one brought back is no knowledge worth keeping.
         let isSyncStale = rollback.map { $0.staleSyncVersion == sync.version } ?? false
         var new = DCSRollback(formerSync: isSyncStale ? rollback?.formerSync ?? sync : sync)
+        new.systemIdentifier = rollback?.systemIdentifier ?? systemIdentifier
         new.formerTimeline = [recordedTimeline, rollback?.formerTimeline].compactMap(\.self).max()
         new.newestTimeline = [newestTimeline, rollback?.newestTimeline].compactMap(\.self).max()
         new.formerLeader = rollback?.formerLeader ?? leader
@@ -68,7 +71,9 @@ package struct RollbackDetector: Sendable, Hashable {
         recordWrite(view.successors)
         recordClaim(view.newestTimeline)
         recordedTimeline = view.timeline
-        isInitialized = view.initialize.identifier != nil
+        systemIdentifier = view.initialize.identifier
+        // A new cluster under the same name, as after `patronictl remove`, owes nothing to the former one.
+        if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
         if view.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (view.leaderName, now) }
         guard let rollback, let leader, leader != me, !rollback.allowsReclaim(from: leader, at: now) else { return }
         let isRewritten = view.sync.version != rollback.staleSyncVersion && view.sync.leader?.matches(leader) == true

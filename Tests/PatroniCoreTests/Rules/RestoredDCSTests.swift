@@ -138,6 +138,16 @@ extension Observation {
         #expect(detector.rollback == nil)
     }
 
+    @Test func `a new cluster under the same name ends a rollback`() {
+        var detector = detector(after: Cluster())
+        var new = Self.view(leader: nil, sync: nil, version: 0)
+        detector.observe(new, me: "beta", at: .start, ttl: .seconds(30))
+        #expect(detector.rollback != nil)
+        new.initialize = .done(.foreign)
+        detector.observe(new, me: "beta", at: .start, ttl: .seconds(30))
+        #expect(detector.rollback == nil)
+    }
+
     @Test func `without a leader a vanished /sync is never forgotten`() {
         let empty = Self.view(leader: nil, sync: nil, version: 0, timeline: 2)
         var detector = detector(after: empty)
