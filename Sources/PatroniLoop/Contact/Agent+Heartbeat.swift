@@ -119,6 +119,7 @@ extension Agent {
         case nil: reason = "no response"
         }
         guard isWriting, contact.heartbeatFailures.recordFailure(of: name, at: now) else { return }
+        publishStatusBoard()
         log.warning(
             "could not send heartbeats to member \"\(name)\": \(reason). The member cannot take part in sealed failover. HINT: If it is running, check its restapi.allowlist, restapi.authentication and TLS settings."
         )

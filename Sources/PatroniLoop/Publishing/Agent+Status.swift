@@ -29,6 +29,11 @@ extension Agent {
         snapshot.slotProblems = look.slotProblems
         snapshot.conditions = look.conditions
         snapshot.sealing = contact.counts
+        // The leader's own key in this view of the DCS is up to two cycles old.
+        if let names = contact.heartbeatFailures.names, let own = cluster?.members.firstIndex(where: { $0.name == me })
+        {
+            snapshot.cluster?.members[own].sealing?.unanswered = names
+        }
         snapshot.neighbours = contact.citus.neighbours
         snapshot.duplicateWarning = duplicateWarning
         snapshot.loss = journal.loss
