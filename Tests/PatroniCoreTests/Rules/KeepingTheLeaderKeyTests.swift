@@ -115,6 +115,8 @@ import Testing
 
     @Test func `nothing happens before the renewal`() {
         for row in EveryRule.rows where row.now.holdsKey && row.now.isUndisturbed {
+            // The lock of another agent with the same name must not be renewed.
+            if row.now.nameConflict != nil { continue }
             let first = row.transcript().path.first
             // A stop needs no lease.
             if first == "inherited-promotion/stop" || first == "suspension/too-long" { continue }
