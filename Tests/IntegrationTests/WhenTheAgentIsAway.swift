@@ -36,6 +36,23 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a new agent keeps the parameters of a running replica whose data_dir ends in a slash`() async throws
+        {
+            let lab = try await Lab.shared.value
+            try await TestCluster.with(.embedded, members: [lab.ours, lab.ours]) { cluster in
+                let replica = try #require(try await cluster.replicas().first)
+                let file = "\(replica.dataDirectory)/postgresql.conf"
+                try await replica.killAgent()
+                try await Shell.check(
+                    "sed -i 's|^  data_dir: .*|&/|' \(replica.configurationFile) && echo '# before' >> \(file)")
+                try replica.start()
+                try await eventually("the new agent has written the configuration") {
+                    try await Shell.run("grep -q '^# before' \(file)").succeeded ? nil : true
+                }
+                #expect(try await Shell.check("cat \(file)").contains("wal_keep_size = '64MB'"))
+            }
+        }
+
         /// The lease is longer than any wait of this test, so only the successors' promises can end the primary.
         @Test func `with sealed_failover always the fencer and a standby don't wait for the lease`() async throws {
             var options = ClusterOptions()

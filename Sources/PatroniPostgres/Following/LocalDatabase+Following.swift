@@ -47,6 +47,8 @@ extension LocalDatabase {
         }
         let server = try await server()
         let recovery = recoverySettings(for: upstream, server)
+        // What was read from a server that was found running lacks every setting that is waiting for a restart.
+        if isFound { written = Parameters() }
         var wanted = WantedConfiguration(parameters: await parametersInForce(server), recovery: recovery)
         wanted.keepsExistingRecovery = false
         try await write(wanted, server)

@@ -48,7 +48,7 @@ enum RunningSettings {
         let rows = try await connection.queryConfigured(
             """
             SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings
-            WHERE source IN ('command line', 'environment variable') OR sourcefile = $1
+            WHERE source IN ('command line', 'environment variable') OR sourcefile IN ($1, pg_catalog.current_setting('config_file'))
             OR pg_catalog.lower(name) = ANY($2::text[])
             """, [server.files.configuration, array(ServerParameters.onCommandLine)], by: deadline)
         return Parameters(rows.compactMap { row in row[0].map { ($0, row[1] ?? "") } })
