@@ -168,6 +168,13 @@ extension Assessment {
 
     private var withoutLeader: Headline {
         let says = "Writes don't work. No member leads."
+        if settings.isPaused, let primary = obstacles.first(where: { $0.word == Obstacle.primaryWithoutKey.word })?.name
+        {
+            return Headline(
+                .bad, "\(primary) is running as a primary without the leader lock.",
+                "Restore the connection between \(primary) and the DCS, or stop its PostgreSQL. "
+                    + "A failover before that causes split-brain.")
+        }
         if settings.isPaused {
             return Headline(
                 .bad, says,

@@ -34,6 +34,7 @@ extension RealSituation {
         + missing(
             "No member leads",
             [
+                "maintenance mode, and the primary cannot reach the DCS": "needs a partition of one member",
                 "the leader has died; an election is under way": "over within a second when all is well",
                 "one replica has data to offer, one is far behind": "as above",
                 "each replica takes the other for fit, and knows that it is not itself":

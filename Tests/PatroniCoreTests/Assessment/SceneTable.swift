@@ -161,6 +161,14 @@ extension Scene {
             now.loseLeader()
             now.settings.isPaused = true
         },
+        Scene("maintenance mode, and the primary cannot reach the DCS") { now in
+            now.loseLeader()
+            now.settings.isPaused = true
+            let primary: JSON = [
+                "name": "pg1", "obstacle": "primary_without_key", "text": "is a primary without the leader key",
+            ]
+            now.why("pg2", "nobody_leads", ["members": [primary]])
+        },
         Scene("all data are gone, and the store remembers the cluster") { now in
             now.cluster.leader = nil
             for name in ["pg1", "pg2", "pg3"] as [MemberName] { now.state(name, .stopped) }
