@@ -6,7 +6,7 @@ import PatroniPlatform
 extension AgentInstance {
     /// The host name is part of the origin because containers share the boot ID of their host.
     init(dataDirectory: String, at start: WallTime) {
-        let path = dataDirectory.split(separator: "/").joined(separator: "/")
+        let path = FileReading.placeOf(dataDirectory)
         let origin = [RealHost.boot ?? "", Machine.hostName, path].joined(separator: "\n")
         // FNV-1a: the hash must be the same in every process, which `Hasher` is not.
         let hash = origin.utf8.reduce(UInt64(0xCBF2_9CE4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x0100_0000_01B3 }

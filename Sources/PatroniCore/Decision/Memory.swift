@@ -50,6 +50,8 @@ package struct Memory: Sendable, Hashable, Codable {
     package private(set) var mayInheritPromotion: Bool?
     /// The leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a primary.
     package private(set) var isLockUnverified: Bool?
+    /// This agent process has had a lease on the leader lock.
+    package private(set) var hasHeldLease: Bool?
     private var wasRunning = false
     private var wasPaused = false
 
@@ -131,6 +133,7 @@ extension Memory {
         if wasPaused, !now.settings.isPaused { divergence = .unchecked }
         wasPaused = now.settings.isPaused
         noteReplay(now)
+        if now.lease != .none { hasHeldLease = true }
         if now.server != .stopped { hasRun = true }
         if now.server == .stopped || now.server.isPrimary || now.settings.isPaused || now.settings.isStandbyCluster {
             mayInheritPromotion = false

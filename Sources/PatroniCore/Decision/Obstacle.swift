@@ -137,6 +137,9 @@ extension Reason {
         case .yieldingTo(let peer): .notChosen(peer)
         case .notSynchronous: .notSynchronous
         case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
+        case .otherAgentInFailsafe, .waitingInEmptyDCS, .waitingAfterRestore, .unconfirmedAfterRestore,
+            .lockHeldByOtherAgent:
+            .other("is not eligible: \(text(now.me))")
         case .lostRace: .lostRace
         case .raceUndecided: .undecided
         case .waitingForLeaderToBootstrap, .cloneFailed, .releasedEmptyDirectory: .withoutData

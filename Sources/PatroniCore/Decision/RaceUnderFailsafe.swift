@@ -9,6 +9,15 @@ enum RaceUnderFailsafe {
             now.candidacy.isOutsideFailsafe(now.me) ? .settled(.notInFailsafeMap, again: .seconds(1)) : nil
         },
         Rule(
+            "promised-to-this-name",
+            "A member allows a primary of this name to continue, but this agent never asked: it might run on a clone."
+        ) { now in
+            guard now.memory.hasHeldLease != true,
+                now.facts.peers?.contains(where: { $0.answer?.failsafeLeader == now.me }) == true
+            else { return nil }
+            return .settled(.otherAgentInFailsafe, again: .seconds(1))
+        },
+        Rule(
             "may-have-promised",
             "An agent that has just started may have given a promise to a primary that it can't see now; that ends within a ttl."
         ) { now in

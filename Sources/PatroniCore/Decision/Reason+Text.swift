@@ -237,6 +237,10 @@ extension Reason {
             "the leader lock of \"\(me)\" was acquired on another host or before a reboot; waiting for it to expire"
         case .releasedUnverifiedLock(let obstacle):
             "releasing a leader lock that this agent has not won: \(me) \(obstacle)"
+        case .otherAgentInFailsafe:
+            "another agent named \"\(me)\" has recently continued as the primary in failsafe mode; waiting for its lease to expire"
+        case .waitingInEmptyDCS(let left):
+            "the DCS has no configuration for this cluster; waiting \(left.wholeSeconds) s for a running primary to acquire the leader lock"
         case .reclaimingLock: "the DCS has lost recent changes; reclaiming the leader lock"
         case .repairingRestoredKeys: "the DCS has lost recent changes; rewriting the keys of the leader"
         case .releasedRestoredLock: "the DCS has lost recent changes; releasing the leader lock to start an election"

@@ -160,6 +160,9 @@ package enum Reason: Sendable, Hashable, Codable {
     case lockHeldByOtherAgent
     /// This agent has not won the lock that has its name, and the member is not eligible.
     case releasedUnverifiedLock(Obstacle)
+    /// A member allows a primary with this member's name to continue in failsafe mode.
+    case otherAgentInFailsafe
+    case waitingInEmptyDCS(left: Duration)
     case reclaimingLock
     case repairingRestoredKeys
     case releasedRestoredLock
@@ -194,7 +197,8 @@ extension Reason {
             .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .promotionLost, .jobLost:
             true
         case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLock, .repairingRestoredKeys,
-            .releasedRestoredLock, .waitingAfterRestore, .unconfirmedAfterRestore:
+            .releasedRestoredLock, .waitingAfterRestore, .unconfirmedAfterRestore, .otherAgentInFailsafe,
+            .waitingInEmptyDCS:
             true
         case .storeSilent, .storeSilentLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
         case .leaderMissed, .leaderHeard, .sealed, .tooFewSeals, .enoughSeals, .leavesTakeover, .unheard, .replaced,

@@ -28,6 +28,17 @@ enum RestoredDCS {
 
     /// Conditions in addition to those of an ordinary election. A manual failover overrides them.
     static let electionRules: [Rule] = [
+        Rule(
+            "empty-dcs",
+            "No leader has written to this DCS yet, so a replica waits one ttl for a primary that has a lease from the former one."
+        ) { now in
+            guard now.observation.rollback == nil, now.cluster?.configuration == nil, now.memory.ownTimeline == nil,
+                !now.isStandbyCluster, !LeaderRace.isManualFailoverToUs(now), let since = now.memory.unlockedSince,
+                now.isWithin(now.settings.ttl, of: since)
+            else { return nil }
+            return .settled(
+                .waitingInEmptyDCS(left: since + now.settings.ttl - now.observation.now), again: .seconds(1))
+        },
         afterRollback(
             "ask-after-restore", "After a restore of the DCS, only the members know which of them is current."
         ) {

@@ -30,6 +30,8 @@ package struct RollbackDetector: Sendable, Hashable {
     package private(set) var rollback: DCSRollback?
     private var sync = SyncState.none
     private var successorsVersion: KeyVersion?
+    /// Only a leader writes a missing `config` again, whereas any member can write `initialize`.
+    private var configurationVersion: KeyVersion?
     private var recordedTimeline: Timeline?
     private var newestTimeline: Timeline?
     private var systemIdentifier: SystemIdentifier?
@@ -43,9 +45,10 @@ package struct RollbackDetector: Sendable, Hashable {
     /// from the DCS's quorum after this value was copied.
     package func isAhead(of view: Cluster) -> Bool {
         // A leader deletes `successors` when etcd is full, so only an older version of that key counts.
-        view.sync.version.precedes(sync.version)
-            || (view.successors.version ?? successorsVersion).precedes(successorsVersion)
-            || view.newestTimeline < newestTimeline ?? Timeline(1)
+        let successors = view.successors.version ?? successorsVersion
+        let configuration = view.configuration?.version
+        return view.sync.version.precedes(sync.version) || successors.precedes(successorsVersion)
+            || configuration.precedes(configurationVersion) || view.newestTimeline < newestTimeline ?? Timeline(1)
             || systemIdentifier != nil && view.initialize == .absent
     }
 
@@ -71,6 +74,7 @@ package struct RollbackDetector: Sendable, Hashable {
         recordWrite(view.successors)
         recordClaim(view.newestTimeline)
         recordedTimeline = view.timeline
+        configurationVersion = view.configuration?.version
         systemIdentifier = view.initialize.identifier
         // A new cluster under the same name, as after `patronictl remove`, owes nothing to the former one.
         if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }

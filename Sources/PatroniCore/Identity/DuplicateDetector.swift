@@ -30,6 +30,11 @@ package struct DuplicateDetector: Sendable, Hashable {
     private var hasEverWritten = false
     /// This agent has written the member key since it last counted a return.
     private var hasWritten = false
+    /// The leader lock was free, or another member's, in the last view.
+    private var wasLockElsewhere = false
+    private var isWaitingForOrigin = false
+    /// Until then an agent that has just acquired the lock under this name has time to publish its member key.
+    private var publicationDeadline: Moment?
     private var returnCount = 0
     private var lastReturn: Report?
 
@@ -48,8 +53,11 @@ package struct DuplicateDetector: Sendable, Hashable {
         let key = cluster.member(me)
         if !hasSeenDCS, let earlier = key?.instance, earlier.id != own.id { own.follow(earlier) }
         hasSeenDCS = true
-        let wasWaiting = conflict == .lockHeldByOtherAgent
-        let isWaiting = cluster.leaderName == me && !claimsLock && (wasWaiting || isOfOtherOrigin(key, cluster))
+        let isUnclaimed = cluster.leaderName == me && !claimsLock
+        if isUnclaimed, wasLockElsewhere { publicationDeadline = now + .seconds(3) }
+        wasLockElsewhere = cluster.leaderName != me
+        isWaitingForOrigin = isUnclaimed && (isWaitingForOrigin || isOfOtherOrigin(key, cluster))
+        let isWaiting = isWaitingForOrigin || isUnclaimed && now < publicationDeadline ?? now
         conflict = isWaiting ? .lockHeldByOtherAgent : nil
         guard let key else { return }
         if key.instance?.id == own.id {
@@ -61,7 +69,7 @@ package struct DuplicateDetector: Sendable, Hashable {
         guard countReturn(to: key.instance, at: now, ttl: ttl) else { return }
         report = lastReturn
         let isOnlyLeader = claimsLock && key.role != .primary
-        if isWaiting || !isOnlyLeader && key.instance?.precedes(own) != false { conflict = .duplicate }
+        if isWaitingForOrigin || !isOnlyLeader && key.instance?.precedes(own) != false { conflict = .duplicate }
     }
 
     private func isOfOtherOrigin(_ key: Member?, _ cluster: Cluster) -> Bool {
@@ -83,20 +91,19 @@ package struct DuplicateDetector: Sendable, Hashable {
     /// What to write into the member key, or nil to leave it alone. While another agent might hold the leader lock, its
     /// key keeps its addresses and only gains a `contender`, which the other agent reports and removes.
     package func publication(of member: Member, over stored: Member?) -> Member? {
-        switch conflict {
-        case nil:
-            var member = member
-            member.instance = own
-            return member
-        case .lockHeldByOtherAgent: return stored?.contended(by: own)
-        case .duplicate: return nil
-        }
+        if conflict == .duplicate { return nil }
+        if isWaitingForOrigin { return stored?.contended(by: own) }
+        // The other agent's key must remain visible until the next view.
+        if conflict != nil { return nil }
+        var member = member
+        member.instance = own
+        return member
     }
 
     package mutating func recordWrite() { (hasWritten, hasEverWritten) = (true, true) }
 
-    /// A restored member key is not a write of another agent.
-    package mutating func recordRollback() { (hasWritten, lastReturn) = (false, nil) }
+    /// A restored member key or leader lock is not a write of another agent.
+    package mutating func recordRollback() { (hasWritten, lastReturn, wasLockElsewhere) = (false, nil, false) }
 }
 
 extension Member {

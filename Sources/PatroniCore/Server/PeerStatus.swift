@@ -26,6 +26,8 @@ package struct PeerAnswer: Sendable, Hashable, Codable {
     package var isReceiving: Bool
     /// Nil when the member didn't tell.
     package var systemIdentifier: SystemIdentifier?
+    /// The leader that the member allows to continue in failsafe mode. Patroni and older builds do not report it.
+    package var failsafeLeader: MemberName?
 
     package init(
         isInRecovery: Bool, position: LSN?, timeline: Timeline?, tags: Tags = Tags(), hasWatchdogFailed: Bool = false,
@@ -56,6 +58,7 @@ package struct PeerAnswer: Sendable, Hashable, Codable {
         hasWatchdogFailed = page["watchdog_failed"]?.bool ?? false
         dcsLastSeen = page["dcs_last_seen"]?.int ?? 0
         systemIdentifier = page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)
+        failsafeLeader = page["failsafe_leader"]?.string.map { MemberName($0) }
         isReceiving = page["replication_state"]?.string == "streaming"
     }
 }

@@ -35,6 +35,7 @@ extension Agent {
             snapshot.cluster?.members[own].sealing?.unanswered = names
         }
         snapshot.neighbours = contact.citus.neighbours
+        snapshot.failsafeLeader = lease.promise?.leader
         snapshot.duplicateWarning = duplicateWarning
         snapshot.loss = journal.loss
         snapshot.lastCluster = storeSight.lastClusterWithLeader

@@ -8,7 +8,10 @@ package enum StatusPage {
         var out = serverPart(snapshot, now: now)
         if snapshot.settings.isPaused { out["pause"] = true }
         if snapshot.cluster?.isUnlocked ?? true { out["cluster_unlocked"] = true }
-        if snapshot.isFailsafeActive(at: now) { out["failsafe_mode_is_active"] = true }
+        if snapshot.isFailsafeActive(at: now) {
+            out["failsafe_mode_is_active"] = true
+            out["failsafe_leader"] = snapshot.failsafeLeader.map { .string($0.text) }
+        }
         out["dcs_last_seen"] = .int(snapshot.dcsLastSeen)
         addMemberPart(snapshot, to: &out)
         return out

@@ -45,6 +45,8 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var failsafeMembers: [MemberName: String]?
     /// Until then a primary goes on without the store: this one, or one that asked this member (API-080).
     package var failsafeUntil: Moment?
+    /// The primary that last asked this member, if that was another member.
+    package var failsafeLeader: MemberName?
 
     // MARK: this member
 

@@ -153,7 +153,9 @@ struct Checks {
             clusterPromotion.configurationChanged(world)
         case ClusterKey.leader:
             clusterPromotion.leaderChanged(world, world.store.cluster.leader?.name)
-            if let clone = world.members.last, clone.isSpare, clone.name != world.store.cluster.leaderName {
+            if let clone = world.members.last, clone.isSpare, !world.plan.keepsClone,
+                clone.name != world.store.cluster.leaderName
+            {
                 world.after(.zero) { world.powerOffClone() }
             }
         case ClusterKey.history: historyChanged(world, world.store.cluster)

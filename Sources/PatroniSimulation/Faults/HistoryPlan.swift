@@ -26,6 +26,8 @@ struct HistoryPlan {
     var storeChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
     var incident: FaultChain?
+    /// A clone keeps running after the original has lost the leader lock.
+    var keepsClone = false
     /// The application writes nothing, so the leader has no new position for the store.
     var isIdle = false
     /// There is another site to replicate from.

@@ -14,6 +14,8 @@ struct HistoryName: Sendable, Hashable {
 /// to its old fault; running it costs little.
 enum OnceFailed {
     static let histories: [HistoryName] = [
+        // A replica wrote `initialize` into an empty DCS, and so hid the rollback from the leader.
+        HistoryName(seed: 21_003_474, mode: .incidents),
         // An agent that had slept ordered a promotion.
         HistoryName(seed: 38), HistoryName(seed: 3160),
         // A primary without orders from its agent kept running.

@@ -9,6 +9,11 @@ import Testing
 
     static let rows: [Row] = [
         Row(
+            "a copy is not elected while the original continues in failsafe mode",
+            .primary.server(.standby()).failsafeOn.unlocked,
+            world: { $0.peers = [.standby("beta").with { $0.failsafeLeader = "alpha" }] },
+            fires: "leader-race/promised-to-this-name", then: .settles(.otherAgentInFailsafe)),
+        Row(
             "a proven duplicate exits", .standby.with { $0.nameConflict = .duplicate }, fires: "duplicate-member/exit",
             then: .halts(.nameIsTaken)),
         Row(
@@ -85,6 +90,23 @@ import Testing
         }
         #expect(clone.detector.conflict == .duplicate)
         #expect(original.detector.conflict == nil && original.detector.report?.instance?.id == "2")
+    }
+
+    @Test func `a clone does not use a lock that the original has just acquired`() {
+        var cluster = Cluster.healthy
+        cluster.leader = nil
+        var clone = Process("2", origin: "clone", startedAt: 100)
+        clone.cycle(&cluster)
+        cluster.leader = Leader(name: "alpha")
+        clone.cycle(&cluster, at: 1)
+        #expect(clone.detector.conflict == .lockHeldByOtherAgent)
+        var alone = clone
+        var unchanged = cluster
+        alone.cycle(&unchanged, at: 5)
+        #expect(alone.detector.conflict == nil)
+        _ = leader(in: &cluster)
+        clone.cycle(&cluster, at: 5)
+        #expect(clone.detector.conflict == .lockHeldByOtherAgent)
     }
 
     @Test func `a restarted agent takes over its predecessor's lock and seniority`() {

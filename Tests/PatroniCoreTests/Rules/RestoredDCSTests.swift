@@ -45,6 +45,10 @@ extension Observation {
 
     private static let electionRows: [Row] = [
         Row(
+            "an agent that starts with an empty DCS waits for a running primary",
+            election.cluster { $0.configuration = nil },
+            fires: "leader-race/empty-dcs", then: .settles(.waitingInEmptyDCS(left: .seconds(30)))),
+        Row(
             "the former leader can still have a lease", election.restored { $0.formerLeaseEnd = .start + .seconds(9) },
             fires: "leader-race/former-lease", then: .settles(.waitingAfterRestore("alpha", left: .seconds(9)))),
         Row(
@@ -123,6 +127,9 @@ extension Observation {
         #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: nil, version: 0, timeline: 2)))
         #expect(detector().isAhead(of: Self.view(leader: "alpha", sync: "gamma", version: 50)))
         #expect(detector().isAhead(of: Cluster()))
+        var withoutConfiguration = Self.current
+        withoutConfiguration.configuration = nil
+        #expect(detector().isAhead(of: withoutConfiguration))
         #expect(!detector().isAhead(of: Self.current))
         #expect(!detector().isAhead(of: Self.view(leader: "gamma", sync: "beta", version: 51, timeline: 3)))
     }

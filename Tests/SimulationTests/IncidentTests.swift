@@ -1,0 +1,31 @@
+// Incidents that random histories do not reach, because their clones are powered off with the original's leader lock.
+
+import PatroniCore
+import TestSupport
+import Testing
+
+@testable import PatroniSimulation
+
+@Suite("Incidents", .fewAtATime) struct IncidentTests {
+    private var cloneDuringFailsafe: HistoryPlan {
+        var plan = HistoryPlan(seed: 1, mode: .calm)
+        plan.members = Array(repeating: HistoryPlan.MemberPlan(), count: 3) + [HistoryPlan.MemberPlan(isSpare: true)]
+        plan.dynamic = ["ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true]
+        (plan.hasFencer, plan.isSteady, plan.startsTogether) = (true, true, false)
+        (plan.isIdle, plan.keepsClone, plan.enough) = (true, true, .seconds(10))
+        plan.faults = [
+            PlannedFault(fault: .clone(0, offline: .seconds(60)), start: .seconds(60), lasts: .seconds(170)),
+            PlannedFault(fault: .storeCut(0), start: .seconds(61), lasts: .seconds(120)),
+        ]
+        return plan
+    }
+
+    @Test func `a clone is not elected while the original continues in failsafe mode`() async {
+        var plan = cloneDuringFailsafe
+        let result = await simulate(plan)
+        #expect(result.violation?.explanation == nil)
+        #expect(result.statistics.promotions == 0 && result.statistics.halts > 0)
+        plan.rules = plan.rules.map { $0.without(["leader-race/promised-to-this-name"]) }
+        #expect(await simulate(plan).violation?.invariant == .oneWriter)
+    }
+}
