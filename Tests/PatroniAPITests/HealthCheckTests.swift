@@ -105,6 +105,17 @@ enum Who: String, CaseIterable {
         #expect(status(.primary { $0.leaderUntil = nil }, "/leader") == 503)
     }
 
+    @Test func `a new leader receives no clients until it has replayed the WAL from before its restart`() {
+        var progress = StandbyProgress(received: nil, replayed: LSN(100))
+        progress.endOfLocalWAL = LSN(200)
+        let replaying = StatusSnapshot.replica {
+            $0.leaderUntil = noon + .seconds(1)
+            $0.server = .running(RunningServer(recovery: .standby(progress), timeline: Timeline(1), version: 150018))
+        }
+        #expect(status(replaying, "/primary") == 503)
+        #expect(status(replaying, "/leader") == 200)
+    }
+
     @Test func `an agent that stands still vouches for nothing`() {
         // The next turn is due five seconds after noon; without the store it may come late by as much as ttl.
         for path in ["/replica", "/read-only", "/health"] {

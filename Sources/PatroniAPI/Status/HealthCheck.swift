@@ -73,7 +73,10 @@ struct HealthCheck: Sendable {
                 isPrimary: server.role == .primary, isStandbyLeader: server.role == .standbyLeader)
         }
         guard snapshot.isLeader(at: now) else { return LeaderChecks() }
-        guard snapshot.settings.isStandbyCluster else { return LeaderChecks(isLeader: true, isPrimary: true) }
+        guard snapshot.settings.isStandbyCluster else {
+            // A restarted replica can win the lock long before it has replayed the acknowledged commits in its `pg_wal`.
+            return LeaderChecks(isLeader: true, isPrimary: server.standby?.endOfLocalWAL == nil)
+        }
         return LeaderChecks(
             isLeader: true, isStandbyLeader: server.role == .replica || server.role == .standbyLeader,
             forbidsReplica: true)
