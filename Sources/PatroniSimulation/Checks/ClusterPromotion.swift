@@ -31,7 +31,8 @@ struct ClusterPromotion {
         expected = nil
         guard was, !isStandbyCluster, let leads, world.now - leads.since > Self.settled,
             let member = world.members.first(where: { $0.name == leads.name }), isUndisturbed(member, world),
-            keepsKeyUntilNextTurn(world), !isBehindHistory(member, world)
+            // After a reboot the agent has no lease, and lets the lock in its name expire.
+            member.life?.lease != Lease.none, keepsKeyUntilNextTurn(world), !isBehindHistory(member, world)
         else { return }
         expected = (member.index, world.now)
     }

@@ -16,6 +16,8 @@ enum OnceFailed {
     static let histories: [HistoryName] = [
         // A replica wrote `initialize` into an empty DCS, and so hid the rollback from the leader.
         HistoryName(seed: 21_003_474, mode: .incidents),
+        // Invariant 8 expected a rebooted standby leader to keep its lock.
+        HistoryName(seed: 24_001_499, mode: .brief),
         // An agent that had slept ordered a promotion.
         HistoryName(seed: 38), HistoryName(seed: 3160),
         // A primary without orders from its agent kept running.
