@@ -132,11 +132,13 @@ import Testing
         #expect(third.violation?.invariant == .keys)
     }
 
-    @Test("8: a standby leader that gives its key away when its cluster is promoted")
-    func standbyLeader() throws {
+    @Test("8: a standby leader with a lease that releases its lock when its cluster is promoted", arguments: [true, false])
+    func standbyLeader(hasLease: Bool) throws {
         let world = world()
         _ = try replicate(world)
-        world.members[1].life = Incarnation(number: 0, member: 1)
+        let life = Incarnation(number: 0, member: 1)
+        if hasLease { life.lease = .held(until: world.members[1].clock.local(world.now) + .seconds(300)) }
+        world.members[1].life = life
         let configuration: JSONObject = ["standby_cluster": .object(RemoteSite.section)]
         world.change { $0.put(ClusterKey.configuration, configuration.text()) }
         let session = world.store.grant(.seconds(300), at: world.now)
@@ -147,6 +149,6 @@ import Testing
         #expect(world.violation == nil)
         world.change { $0.freeLeaderKey(of: "beta") }
         world.checks.afterEvery(world)
-        #expect(world.violation?.invariant == .standbyLeader)
+        #expect(world.violation?.invariant == (hasLease ? .standbyLeader : nil))
     }
 }
