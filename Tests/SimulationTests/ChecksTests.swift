@@ -132,7 +132,7 @@ import Testing
         #expect(third.violation?.invariant == .keys)
     }
 
-    @Test("8: a standby leader with a lease that releases its lock when its cluster is promoted", arguments: [true, false])
+    @Test("8: a standby leader releases its lock when its cluster is promoted", arguments: [true, false])
     func standbyLeader(hasLease: Bool) throws {
         let world = world()
         _ = try replicate(world)
