@@ -73,10 +73,7 @@ struct KubernetesObject: Sendable, Hashable {
 
 extension KeyVersion {
     /// False if either resource version is not numeric.
-    func precedes(_ other: KeyVersion) -> Bool {
-        guard let mine = number, let theirs = other.number else { return false }
-        return mine < theirs
-    }
+    func precedes(_ other: KeyVersion) -> Bool { Optional(self).precedes(other) }
 }
 
 /// An annotation or a label to be written; nil deletes it (DCS-159).

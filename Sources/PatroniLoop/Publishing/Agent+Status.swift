@@ -27,7 +27,6 @@ extension Agent {
         snapshot.program = .own
         snapshot.conditions = look.conditions
         snapshot.slotProblems = look.slotProblems
-        snapshot.conditions = look.conditions
         snapshot.sealing = contact.counts
         // The leader's own key in this view of the DCS is up to two cycles old.
         if let names = contact.heartbeatFailures.names, let own = cluster?.members.firstIndex(where: { $0.name == me })

@@ -4,6 +4,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
+import PatroniWAL
 
 /// A primary that fails while it writes a record across a segment boundary, typically on a full volume, leaves the first part
 /// of that record behind. The new timeline begins where the record begins. A replica that has the first part requests the rest
@@ -43,7 +44,7 @@ struct TornRecord: Sendable, Hashable {
         let path = "\(walDirectory)/\(piece.file(timeline, segment: segmentSize))"
         var offset = piece.offset(segment: segmentSize)
         // A record that starts a page follows the page header, which is longer on the first page of a segment.
-        if position.rawValue % Self.pageSize == 0 { offset += offset == 0 ? 40 : 24 }
+        if position.rawValue % Self.pageSize == 0 { offset += offset == 0 ? WALFileHeader.size : 24 }
         let file = open(path, O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", path, .last) }
         defer { close(file) }
