@@ -29,7 +29,7 @@ package final class MessageConnector: Sendable {
         _ take: @escaping @Sendable (Result<[UInt8], HTTPFailure>) -> Void
     ) async throws(HTTPFailure) -> MessageConnection {
         let context = try await offPool { () throws(HTTPFailure) in try self.context() }
-        let patience = TimeAmount.nanoseconds(max(1, (deadline - time.now).inNanoseconds))
+        let timeout = TimeAmount.nanoseconds(max(1, (deadline - time.now).inNanoseconds))
         let names = settings?.checksNames == true ? [endpoint.host] : []
         let connector = TCPConnector(port: endpoint.port, target: "\(endpoint)") { channel in
             let pipeline = channel.pipeline.syncOperations
@@ -41,7 +41,7 @@ package final class MessageConnector: Sendable {
         }
         do {
             return MessageConnection(
-                channel: try await connector.connect(to: endpoint.host, by: .now() + patience).channel)
+                channel: try await connector.connect(to: endpoint.host, by: .now() + timeout).channel)
         } catch {
             throw HTTPFailure(error, target: "\(endpoint)")
         }
