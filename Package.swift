@@ -83,7 +83,7 @@ let package = Package(
             ["PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "CLibpq", logging]),
         module("PatroniHTTP", ["PatroniPlatform", "PatroniConfiguration", logging] + http),
         module("PatroniConfiguration", ["PatroniPlatform", "CYAML"]),
-        module("PatroniPlatform", ["PatroniCore", "CPlatform", "CFencer", logging]),
+        module("PatroniPlatform", ["PatroniCore", "CPlatform", "CFencer", logging, systemPackage]),
         module("PatroniPorts", ["PatroniConfiguration"]),
         module("PatroniWAL", ["PatroniCore"]),
         module("PatroniCore"),

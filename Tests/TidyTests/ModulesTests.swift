@@ -19,7 +19,7 @@ import Testing
     ]
 
     /// Harmless in every module but the core.
-    static let everywhere: Set = ["Glibc", "Synchronization", "FoundationEssentials", "Logging"]
+    static let everywhere: Set = ["Glibc", "Synchronization", "FoundationEssentials", "Logging", "SystemPackage"]
 
     /// The libraries that have one home each, or few.
     static let homes: [String: Set<String>] = [
@@ -29,7 +29,6 @@ import Testing
         "CYAML": ["PatroniConfiguration"],
         "CSQLite": ["PatroniDCS"],
         "Subprocess": ["PatroniPostgres", "PatroniAgent", "PatroniControl"],
-        "SystemPackage": ["PatroniPostgres", "PatroniAgent", "PatroniControl"],
         "ArgumentParser": ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniMachines", "PatroniSimulation"],
         "Dispatch": ["PatroniPlatform"],
         "NIOCore": ["PatroniHTTP"], "NIOPosix": ["PatroniHTTP"], "NIOHTTP1": ["PatroniHTTP"],
