@@ -20,6 +20,8 @@ package struct WALReader {
     private var previous: UInt64?
 
     private static let windowSize = 1 << 20
+    /// Keeps the arithmetic on positions from overflowing. No server writes this much WAL.
+    private static let maximumPosition = UInt64.max - (1 << 33)
 
     /// `start`: where a record begins.
     package init(_ header: WALFileHeader, _ source: any WALSource, from start: LSN) {
@@ -33,58 +35,85 @@ package struct WALReader {
     /// Begins at the first record that begins at `place` or later; nil: there is none in that file. `place`: where a page begins.
     package init?(_ header: WALFileHeader, _ source: any WALSource, firstAfter place: LSN) {
         self.init(header, source, from: place)
-        var address = place.rawValue
-        let end = address / segmentSize * segmentSize + segmentSize
-        while address < end {
-            guard let found = page(at: address) else { return nil }
-            // What is left of the record before may fill the page, and go on in the next one.
-            if found.length + UInt64(found.rest) < pageSize || !found.isContinued {
-                position = LSN(address + Self.aligned(found.length + UInt64(found.isContinued ? found.rest : 0)))
-                return
-            }
-            address += pageSize
+        guard place.rawValue < Self.maximumPosition else { return nil }
+        let end = (place.rawValue / segmentSize + 1) * segmentSize
+        for address in stride(from: place.rawValue, to: end, by: Int(pageSize)) {
+            guard let page = page(at: address) else { return nil }
+            guard let offset = firstRecordOffset(in: page) else { continue }
+            position = LSN(address + offset)
+            return
         }
         return nil
     }
 
-    /// Nil: the WAL ends at ``position``.
+    /// Returns nil if there is no valid record at ``position``. That is the end of the WAL, or damage: see ``skipGap(before:)``.
     package mutating func next() -> WALRecord? {
         var place = position.rawValue
-        if place % pageSize == 0 {
-            guard let page = self.page(at: place), !page.isContinued else { return nil }
-            place += page.length
+        while true {
+            switch assemble(at: &place) {
+            case .invalid: return nil
+            case .abandoned: continue
+            case .record(let record):
+                guard previous.map({ $0 == record.previous }) ?? true else { return nil }
+                previous = record.start.rawValue
+                place = Self.aligned(place)
+                // The rest of the file stays empty after a switch to the next one.
+                if record.isSwitch { place = (place + segmentSize - 1) / segmentSize * segmentSize }
+                position = LSN(place)
+                return record
+            }
         }
-        guard let first = read(place, 4) else { return nil }
-        var cursor = ByteCursor(first)
-        let length = Int(cursor.next(UInt32.self))
-        guard length >= WALRecord.headerSize, length <= 1020 << 20 else { return nil }
-        let start = place
-        guard let bytes = gather(length, from: &place) else { return nil }
-        let record = WALRecord(start: LSN(start), bytes: bytes)
-        guard record.hasValidChecksum, previous.map({ $0 == record.previous }) ?? true else { return nil }
-        previous = start
-        place = Self.aligned(place)
-        // The rest of the file stays empty after a switch to the next one.
-        if record.isSwitch { place = (place + segmentSize - 1) / segmentSize * segmentSize }
-        position = LSN(place)
-        return record
     }
 
-    /// The bytes of one record without the page headers between them; `place` is behind it afterwards.
-    private mutating func gather(_ length: Int, from place: inout UInt64) -> [UInt8]? {
-        var bytes: [UInt8] = []
-        while true {
-            let room = Int(pageSize - place % pageSize)
-            let count = min(room, length - bytes.count)
-            guard let part = read(place, count) else { return nil }
-            if part.count == length { bytes = part } else { bytes += part }
-            place += UInt64(count)
-            if bytes.count == length { return bytes }
-            guard let page = self.page(at: place), page.isContinued, Int(page.rest) == length - bytes.count else {
-                return nil
-            }
+    /// Moves to the next valid record that is the first one on a later page. Returns false, without moving, if no such page
+    /// begins before `limit`.
+    package mutating func skipGap(before limit: LSN) -> Bool {
+        guard position.rawValue < Self.maximumPosition else { return false }
+        let first = (position.rawValue / pageSize + 1) * pageSize
+        for address in stride(from: first, to: limit.rawValue, by: Int(pageSize)) {
+            guard let page = page(at: address), let offset = firstRecordOffset(in: page) else { continue }
+            var place = address + offset
+            guard case .record = assemble(at: &place) else { continue }
+            (position, previous) = (LSN(address + offset), nil)
+            return true
+        }
+        return false
+    }
+
+    private enum Assembly {
+        case record(WALRecord)
+        /// A crash interrupted the record, and PostgreSQL continued the WAL at the first page that was missing.
+        case abandoned
+        case invalid
+    }
+
+    /// Reads the record at `place` without the page headers inside it, and moves `place` to where reading continues.
+    private mutating func assemble(at place: inout UInt64) -> Assembly {
+        if place % pageSize == 0 {
+            guard let page = page(at: place), !page.isContinued else { return .invalid }
             place += page.length
         }
+        guard let first = read(place, 4) else { return .invalid }
+        var cursor = ByteCursor(first)
+        guard var buffer = RecordBuffer(length: Int(cursor.next(UInt32.self))) else { return .invalid }
+        let start = LSN(place)
+        while true {
+            let count = min(Int(pageSize - place % pageSize), buffer.missing)
+            guard let part = read(place, count) else { return .invalid }
+            buffer.append(part)
+            place += UInt64(count)
+            if buffer.missing == 0 { return buffer.record(at: start).map(Assembly.record) ?? .invalid }
+            guard let page = page(at: place) else { return .invalid }
+            if page.overwritesContinuation { return .abandoned }
+            guard page.isContinued, Int(page.rest) == buffer.missing else { return .invalid }
+            place += page.length
+        }
+    }
+
+    /// Nil if the remainder of an earlier record fills the page.
+    private func firstRecordOffset(in page: Page) -> UInt64? {
+        let used = page.length + UInt64(page.isContinued ? page.rest : 0)
+        return Self.aligned(used) < pageSize ? Self.aligned(used) : nil
     }
 
     private struct Page {
@@ -93,6 +122,8 @@ package struct WALReader {
         var isContinued: Bool
         /// How many bytes of that record are still to come.
         var rest: UInt32
+        /// `XLP_FIRST_IS_OVERWRITE_CONTRECORD`: the record that should have continued on this page was never completed.
+        var overwritesContinuation: Bool
     }
 
     /// Nil when no page of this WAL is there: a file that is used again still has its old pages.
@@ -104,11 +135,14 @@ package struct WALReader {
         cursor.skip(4)
         guard cursor.next(UInt64.self) == place else { return nil }
         let rest = cursor.next(UInt32.self)
-        return Page(length: flags & 0x0002 != 0 ? 40 : 24, isContinued: flags & 0x0001 != 0, rest: rest)
+        return Page(
+            length: flags & 0x0002 != 0 ? 40 : 24, isContinued: flags & 0x0001 != 0, rest: rest,
+            overwritesContinuation: flags & 0x0008 != 0)
     }
 
     /// Nil when there are fewer bytes. Never crosses the end of a page.
     private mutating func read(_ place: UInt64, _ count: Int) -> [UInt8]? {
+        guard place < Self.maximumPosition else { return nil }
         if place < windowStart || place + UInt64(count) > windowStart + UInt64(window.count) {
             windowStart = place / pageSize * pageSize
             window = source.bytes(from: LSN(windowStart), count: Self.windowSize)

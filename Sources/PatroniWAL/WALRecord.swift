@@ -36,7 +36,6 @@ package struct WALRecord {
     let previous: UInt64
     let info: UInt8
     let manager: UInt8
-    private let checksum: UInt32
 
     /// `bytes`: at least the header.
     init(start: LSN, bytes: [UInt8]) {
@@ -48,15 +47,6 @@ package struct WALRecord {
         previous = cursor.next(UInt64.self)
         info = cursor.next(UInt8.self)
         manager = cursor.next(UInt8.self)
-        cursor.skip(2)
-        checksum = cursor.next(UInt32.self)
-    }
-
-    var hasValidChecksum: Bool {
-        var sum = WALChecksum()
-        sum.add(bytes, Self.headerSize..<bytes.count)
-        sum.add(bytes, 0..<20)
-        return sum.value == checksum
     }
 
     var isSwitch: Bool { manager == Manager.log && info & 0xF0 == 0x40 }

@@ -65,7 +65,7 @@ actor UnreplayedWAL {
     private static func findEnd(in wal: WALFolder, from position: LSN) -> LSN? {
         let first = wal.segment(of: position)
         var last = first
-        while isInUse(last + 1, in: wal) { last += 1 }
+        while wal.isInUse(last + 1) { last += 1 }
         let firstPage = LSN(position.rawValue / wal.header.pageSize * wal.header.pageSize)
         for segment in (first...last).reversed() {
             guard var reader = WALReader(wal.header, wal, firstAfter: max(firstPage, wal.start(of: segment))),
@@ -75,11 +75,5 @@ actor UnreplayedWAL {
             return reader.position
         }
         return nil
-    }
-
-    /// A recycled segment has its new name, but its first page still has the old address.
-    private static func isInUse(_ segment: UInt64, in wal: WALFolder) -> Bool {
-        let start = wal.start(of: segment)
-        return (try? WALFileHeader(wal.bytes(from: start, count: WALFileHeader.size)))?.address == start
     }
 }

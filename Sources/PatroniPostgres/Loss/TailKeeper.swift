@@ -42,10 +42,11 @@ struct TailKeeper: Sendable {
             if !catalogue.isEmpty, let better = try? await read(fork, catalogue: catalogue) { rows = better.rows }
             tail.loss = Loss(rows, known)
             tables = KeptTables(rows, known)
-        } else {
+        } else if found.problems.isEmpty {
             tail.loss = Loss()
         }
-        return await write(tail, rows.isNothing ? nil : found, tables)
+        // If the WAL was not read to its end and nothing was found, the loss stays unknown and the WAL is kept.
+        return await write(tail, tail.loss?.isNothing == true ? nil : found, tables)
     }
 
     /// Asks for names again where the leader could not be asked: `names` is this member's own server by now, with the cluster's
@@ -86,7 +87,7 @@ struct TailKeeper: Sendable {
             let reading = TailReading(
                 wal: wal, fork: fork.position, reached: fork.reached, deadline: deadline, time: time,
                 permission: permission)
-            guard try reading.hasTransactions() else {
+            guard reading.mayHaveTransactions() else {
                 var nothing = CommittedRows()
                 nothing.end = fork.position
                 return Found(wal: wal, begin: fork.position, rows: nothing, problems: [])

@@ -17,15 +17,17 @@ struct TailReading: Sendable {
 
     private var isOver: Bool { permission.isCalledOff || time.now >= deadline }
 
-    /// False: no transaction was committed or prepared behind the fork. Much quicker than to count rows.
-    func hasTransactions() throws(WALProblem) -> Bool {
+    /// Where the WAL is known to end, from the control file and from the last valid record. Reading that stops earlier is incomplete.
+    private func knownEnd() -> LSN { max(fork, reached, wal.endOfLastRecord(from: fork) ?? fork) }
+
+    /// Returns false only if the WAL was read to its known end, and no transaction was committed or prepared after the fork.
+    /// Much faster than counting rows.
+    func mayHaveTransactions() -> Bool {
         var reader = WALReader(wal.header, wal, from: fork)
         while let record = reader.next() {
             if record.keepsTransaction(reader.format) || isOver { return true }
         }
-        // Without a single record behind it the fork is the end, unless the server has been further.
-        if reader.position == fork, reached > fork { throw .missing(fork) }
-        return false
+        return reader.position < knownEnd()
     }
 
     /// Where to begin: as far before the fork as transactions reach that were open there. At most `limit` files more.
@@ -57,25 +59,37 @@ struct TailReading: Sendable {
         return (first, last)
     }
 
-    /// `catalogue`: files of the catalogue that initdb has not made. `problems`: why there may be more than was counted.
+    /// Counts the transactions after the fork, skipping WAL that cannot be read. `rows.end` is the known end of the WAL.
+    ///
+    /// - Parameter catalogue: Files of the system catalog that initdb did not create.
+    /// - Returns: The counts, and the reasons why they might be too low.
     func rows(
         from begin: LSN, catalogue: Set<RelationFile> = []
     ) throws(WALProblem) -> (rows: CommittedRows, problems: [String]) {
         guard wal.file(of: wal.segment(of: fork)) != nil else { throw .missing(fork) }
-        guard var reader = WALReader(wal.header, wal, firstAfter: begin) else { throw .missing(begin) }
+        var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
         var counter = CommitCounter(reader.format, from: fork, catalogue: catalogue)
         var first: RunningTransactions?
         var problems: [String] = []
-        while let record = reader.next() {
-            if first == nil { first = RunningTransactions(record, reader.format) }
-            counter.take(record)
+        let end = knownEnd()
+        while reader.position < end {
             if isOver {
-                problems.append("only the WAL up to \(reader.position) was read in time")
+                problems.append("timed out reading the WAL at \(reader.position); it ends at \(end)")
                 break
             }
+            if let record = reader.next() {
+                if first == nil { first = RunningTransactions(record, reader.format) }
+                counter.take(record)
+                continue
+            }
+            let gap = reader.position
+            let resumes = reader.skipGap(before: end)
+            if problems.isEmpty {
+                problems.append("could not read the WAL at \(gap): it is damaged or missing, and ends at \(end)")
+            }
+            if !resumes { break }
         }
-        guard reader.position >= fork else { throw .missing(reader.position) }
-        let found = counter.result(end: reader.position)
+        let found = counter.result(end: end)
         if let oldest = found.oldest, first.map({ RunningTransactions.isBefore(oldest, $0.next) }) ?? (begin > .zero),
             wal.segment(of: begin) > 1
         {

@@ -39,6 +39,37 @@ struct WALFolder: WALSource, Sendable {
         return timelines.lazy.map { piece.file($0, segment: segmentSize) }.first { FileReading.exists("\(path)/\($0)") }
     }
 
+    /// A recycled segment has its new name, but its first page still has the old address.
+    func isInUse(_ segment: UInt64) -> Bool {
+        let start = start(of: segment)
+        return (try? WALFileHeader(bytes(from: start, count: WALFileHeader.size)))?.address == start
+    }
+
+    /// The end of the last valid record at or after `position`, even if damage or a missing file lies before that record.
+    /// Nil if there is none. `position`: where a record begins.
+    func endOfLastRecord(from position: LSN) -> LSN? {
+        let first = segment(of: position)
+        let later = ((try? FileReading.names(in: path)) ?? []).compactMap(segment(named:)).filter { $0 > first }
+        for segment in Set(later).sorted(by: >).filter(isInUse) + [first] {
+            var reader = WALReader(header, self, from: max(position, start(of: segment)))
+            var end: LSN?
+            if segment > first, let found = WALReader(header, self, firstAfter: start(of: segment)) { reader = found }
+            repeat {
+                while reader.next() != nil { end = reader.position }
+            } while reader.skipGap(before: start(of: segment + 1))
+            if let end { return end }
+        }
+        return nil
+    }
+
+    private func segment(named file: String) -> UInt64? {
+        guard file.utf8.count == 24, let high = UInt32(file.dropFirst(8).prefix(8), radix: 16),
+            let low = UInt32(file.suffix(8), radix: 16)
+        else { return nil }
+        let perName = 0x1_0000_0000 / segmentSize
+        return low < perName && high < .max ? UInt64(high) * perName + UInt64(low) : nil
+    }
+
     func bytes(from position: LSN, count: Int) -> [UInt8] {
         guard let file = file(of: segment(of: position)) else { return [] }
         let offset = Int(position.rawValue % segmentSize)
