@@ -56,11 +56,12 @@ import Testing
             try await withoutCertificate.send(
                 HTTPRequest(.get, pg1.url + "/version"), by: SystemTime().now + .seconds(30))
         }
-        let authority = Authority(host: pg1.host)
+        let authority = CertificateAuthority(host: pg1.host)
         #expect(try await !authority.isRenewalDue(for: pg1.record))
         try await authority.issue(for: pg1.record, life: .seconds(100 * 86400))
         #expect(try await authority.isRenewalDue(for: pg1.record))
-        let new = try await Authority.first(in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools).hash
+        let new = try await CertificateAuthority.first(in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools)
+            .hash
         for port in [pg1.layout.ports.etcdClients, pg1.layout.ports.etcdPeers] {
             #expect(try await pg1.shownCertificate(on: port) == new)
         }

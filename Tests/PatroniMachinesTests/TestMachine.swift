@@ -35,12 +35,12 @@ final class TestMachine: Sendable {
         if let theirs = cluster?.layout {
             authority = (try OwnedFile.read(theirs.authority), try OwnedFile.read(theirs.authorityKey))
         } else {
-            authority = try await Authority(host: host).create(for: "shop")
+            authority = try await CertificateAuthority(host: host).create(for: "shop")
         }
         try OwnedFile.write(layout.authority, authority.certificate, for: .all)
         try OwnedFile.write(layout.etcdAuthority, authority.certificate, for: .all)
         try OwnedFile.write(layout.authorityKey, authority.key, for: .owner)
-        try await Authority(host: host).issue(for: record)
+        try await CertificateAuthority(host: host).issue(for: record)
     }
 
     deinit {
@@ -70,7 +70,7 @@ final class TestMachine: Sendable {
     func shownCertificate(on port: Int) async throws -> String {
         let script = #"openssl s_client -connect "$0" </dev/null 2>/dev/null; true"#
         let shown = try await host.tools.run(["sh", "-c", script, "\(record.address):\(port)"])
-        return try await Authority.first(in: shown, host.tools).hash
+        return try await CertificateAuthority.first(in: shown, host.tools).hash
     }
 }
 

@@ -27,6 +27,8 @@ package struct EtcdReport: Sendable, Hashable {
     }
 
     package static func path(scope: String) -> String { "/run/patroni-care/\(scope).json" }
+    /// The service's metrics in Prometheus text format, which the agent appends to `GET /metrics`.
+    package static func metricsPath(scope: String) -> String { "/run/patroni-care/\(scope).prom" }
 
     /// As it may be passed on at `now`, by the clock of the machine that wrote it: an old report only says that it is old. The
     /// service's longest chore takes three minutes.

@@ -131,6 +131,7 @@ struct InitCommand: MachineCommand {
         plan.settings = MemberSettings(layout: host.layout, name: machine.name, address: machine.address)
             .first(scope: cluster, database, passwords, store: store, locale: locale ?? "C.UTF-8")
         adoption?.apply(to: &plan.settings)
+        PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
         plan.settings.set(.bool(synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
         try await inspection.check(machine, &plan)
         if let store { try await check(store, host) }

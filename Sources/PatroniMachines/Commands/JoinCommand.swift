@@ -47,13 +47,14 @@ struct JoinCommand: MachineCommand {
             var setup: Setup
             if let known = try MachineRecord.read(host.layout) {
                 let text = known.plan?.files[SetupPlan.authority] ?? (try? OwnedFile.read(host.layout.authority)) ?? ""
-                let hash = try? await Authority.first(in: text, host.tools).hash
+                let hash = try? await CertificateAuthority.first(in: text, host.tools).hash
                 let isSame = known.role == (witness ? .witness : .server) && hash == token.authorityHash
                 try options.check(against: known, isSameCommand: isSame)
                 setup = Setup(host: host, machine: known)
             } else {
-                let door = DoorClient(door: Endpoint(host: name, port: port), token: token, host: host)
-                let new = try await plan(host, try await door.invitation(asWitness: witness))
+                let door = JoinClient(door: Endpoint(host: name, port: port), token: token, host: host)
+                var new = try await plan(host, try await door.invitation(asWitness: witness))
+                if witness { new = try await door.addingCertificate(to: new) }
                 host.say(Setup.announcement(new, host.layout))
                 setup = Setup(host: host, machine: new)
             }

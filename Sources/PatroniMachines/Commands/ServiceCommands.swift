@@ -11,7 +11,7 @@ struct CareCommand: MachineCommand {
     func carryOut() async throws(MachineFailure) {
         try Host.requireRoot()
         let host = Host()
-        var care = Care(host, try MachineRecord.require(host.layout))
+        var care = MaintenanceDaemon(host, try MachineRecord.require(host.layout))
         await care.run()
     }
 }
@@ -24,7 +24,7 @@ struct DoorCommand: MachineCommand {
     func carryOut() async throws(MachineFailure) {
         try Host.requireRoot()
         let host = Host()
-        let door = Door(host) { isWitness, client throws(MachineFailure) in
+        let door = JoinServer(host) { isWitness, client throws(MachineFailure) in
             try await Invitation(from: host, isWitness: isWitness, client: client)
         }
         try await door.serve(at: try MachineRecord.require(host.layout).address) { ServiceManager()?.tell("READY=1") }

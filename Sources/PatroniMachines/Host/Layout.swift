@@ -10,6 +10,8 @@ struct Layout: Sendable {
     /// The accounts of the two servers.
     var postgres = "postgres"
     var etcd = "etcd"
+    /// Replaces the shared scratch directory in a process that does not hold the node's lock.
+    var privateScratch: String?
 
     struct Ports: Sendable {
         var restAPI = 8008
@@ -33,8 +35,10 @@ struct Layout: Sendable {
     var etcdSettings: String { etcdConfiguration + "/etcd.conf" }
     var etcdAuthority: String { etcdConfiguration + "/ca.crt" }
     var etcdIdentity: String { etcdConfiguration + "/etcd.pem" }
+    /// systemd deletes this directory whenever etcd stops.
+    var etcdRuntime: String { root + "/run/patroni-etcd" }
     /// Settings for a single start of etcd.
-    var etcdOnce: String { root + "/run/patroni-etcd.once" }
+    var etcdOnce: String { etcdRuntime + "/once.conf" }
 
     var state: String { root + "/var/lib/patroni" }
     var record: String { state + "/machine.json" }
@@ -42,7 +46,10 @@ struct Layout: Sendable {
     var tokens: String { state + "/tokens.json" }
     var etcdData: String { state + "/etcd" }
     var snapshots: String { state + "/snapshots" }
-    var scratch: String { state + "/scratch" }
+    var scratch: String { privateScratch ?? state + "/scratch" }
+
+    /// The join service's only writable directory.
+    var joinRuntime: String { root + "/run/patroni-door" }
 
     var lock: String { root + "/run/patroni-machine.lock" }
     var toolsLock: String { root + "/run/patroni-tools.lock" }

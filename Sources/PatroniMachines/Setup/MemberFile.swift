@@ -55,6 +55,7 @@ enum MemberFile {
         "postgresql.authentication": "The agent's logins, the same on all members.",
         "postgresql.pg_hba": "Who may connect, and how. The agent writes pg_hba.conf from this list.",
         "postgresql.parameters": "Parameters for this machine alone.",
+        "postgresql.parameters.unix_socket_directories": "The agent connects to its own server through this directory.",
         "postgresql.parameters.ssl": "Clients and standbys may encrypt their connections.",
         "postgresql.parameters.ssl_cert_file": "The certificate that PostgreSQL shows to them.",
         "postgresql.parameters.ssl_key_file": "Its key.",

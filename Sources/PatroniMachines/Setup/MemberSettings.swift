@@ -57,7 +57,7 @@ struct MemberSettings: Sendable {
         var tree = JSONObject()
         let shared =
             ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"] + Self.stores
-            + ["authentication", "pg_hba", "pg_ident", "parameters"].map { "postgresql.\($0)" }
+            + ["authentication", "use_unix_socket", "pg_hba", "pg_ident", "parameters"].map { "postgresql.\($0)" }
         for path in shared.map({ $0.split(separator: ".").map(String.init)[...] }) {
             if let value = theirs.value(at: path) { tree.set(value, at: path) }
         }

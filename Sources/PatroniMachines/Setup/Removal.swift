@@ -54,6 +54,7 @@ struct Removal: Sendable {
     func goOnAlone() async throws(MachineFailure) {
         try await host.services.stop(Services.etcd)
         try await EtcdSnapshots(host: host).copyOwn(before: "forced-removal")
+        try OwnedFile.folder(layout.etcdRuntime, for: .owner)
         try OwnedFile.write(layout.etcdOnce, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
         defer { try? OwnedFile.remove(layout.etcdOnce) }
         try await host.services.restart(Services.etcd)

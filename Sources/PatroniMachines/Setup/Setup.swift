@@ -83,7 +83,7 @@ struct Setup {
         var files = plan.files
         if machine.role == .founder {
             // Nothing trusts the authority before this step has ended, so a repeated step may make a new one.
-            let new = try await Authority(host: host).create(for: machine.scope)
+            let new = try await CertificateAuthority(host: host).create(for: machine.scope)
             files = [SetupPlan.authority: new.certificate, SetupPlan.authorityKey: new.key]
         }
         for (name, text) in files {
@@ -98,7 +98,7 @@ struct Setup {
             try OwnedFile.write(
                 layout.etcdAuthority, try OwnedFile.read(layout.authority), for: .group(of: layout.etcd))
         }
-        try await Authority(host: host).issue(for: machine)
+        try await CertificateAuthority(host: host).issue(for: machine)
     }
 
     /// Whether an earlier attempt at this step has left data of etcd that must be deleted. No agent has written to a founder's

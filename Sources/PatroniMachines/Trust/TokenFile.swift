@@ -21,7 +21,7 @@ struct TokenFile: Sendable {
     }
 
     func add(life: Duration) async throws(MachineFailure) -> Entry {
-        let hash = try await Authority.first(in: try OwnedFile.read(host.layout.authority), host.tools).hash
+        let hash = try await CertificateAuthority.first(in: try OwnedFile.read(host.layout.authority), host.tools).hash
         let token = JoinToken(
             authorityHash: hash, name: try await host.tools.secret(bytes: 8), secret: try await host.tools.secret())
         let new: Entry = (token, host.time.wallTime + life)

@@ -2,7 +2,7 @@
 
 import PatroniCore
 
-struct Guesses: Sendable {
+struct AuthRateLimiter: Sendable {
     static let longestWait = Duration.seconds(60)
     /// Beyond so many addresses all further ones share one wait, which bounds both memory and guesses.
     static let addresses = 1024

@@ -9,7 +9,7 @@ import Testing
 
 @testable import PatroniMachines
 
-@Suite("The door") struct DoorTests {
+@Suite("The door") struct JoinServiceTests {
     private final class Open: Sendable {
         let machine: TestMachine
         let token: JoinToken
@@ -19,7 +19,7 @@ import Testing
         init(time: any TimeSource = SystemTime()) async throws {
             machine = try await TestMachine(1, time: time)
             token = try await TokenFile(host: machine.host).add(life: .seconds(3600)).token
-            let door = Door(machine.host) { isWitness, client in
+            let door = JoinServer(machine.host) { isWitness, client in
                 Invitation(scope: isWitness ? "witnessed" : "shop", seenAddress: client)
             }
             let opened = PendingAnswer<Bool>()
@@ -30,7 +30,7 @@ import Testing
         deinit { serving.cancel() }
 
         func ask(_ token: JoinToken, asWitness: Bool = false) async throws -> Invitation {
-            let client = DoorClient(door: place, token: token, host: Host(), patience: .zero)
+            let client = JoinClient(door: place, token: token, host: Host(), patience: .zero)
             return try await client.invitation(asWitness: asWitness)
         }
 
@@ -73,7 +73,7 @@ import Testing
         let shown = try OwnedFile.read(other.layout.authority)
         try OwnedFile.write(door.machine.layout.authority, shown, for: .all)
         var token = door.token
-        token.authorityHash = try await Authority.first(in: shown, Tools()).hash
+        token.authorityHash = try await CertificateAuthority.first(in: shown, Tools()).hash
         #expect(await complaint { _ = try await door.ask(token) }.contains("Check the address"))
     }
 
@@ -87,7 +87,7 @@ import Testing
             let answer = try await door.get(path, word)
             #expect(answer.status == 403 && answer.body.isEmpty)
             #expect(try await door.get("invitation", door.token.secret).status == 429)
-            time.pass(Guesses.longestWait)
+            time.pass(AuthRateLimiter.longestWait)
         }
         #expect(try await door.get("invitation", door.token.secret).status == 200)
         time.pass(.seconds(3600))
@@ -96,7 +96,7 @@ import Testing
     }
 
     @Test func `an address gets about one guess a minute, and many addresses share a wait`() {
-        var (guesses, tries) = (Guesses(), 0)
+        var (guesses, tries) = (AuthRateLimiter(), 0)
         let start = Moment(nanoseconds: 0)
         for second in 0..<3600 where guesses.mayTry("a", at: start + .seconds(second)) {
             guesses.wasWrong("a", at: start + .seconds(second))
@@ -104,8 +104,8 @@ import Testing
         }
         #expect(tries == 65)
         #expect(guesses.mayTry("b", at: start + .seconds(3599)))
-        guesses = Guesses()
-        for address in 0...Guesses.addresses { guesses.wasWrong("\(address)", at: start) }
+        guesses = AuthRateLimiter()
+        for address in 0...AuthRateLimiter.addresses { guesses.wasWrong("\(address)", at: start) }
         #expect(!guesses.mayTry("new", at: start))
     }
 

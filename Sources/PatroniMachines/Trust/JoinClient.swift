@@ -5,7 +5,7 @@ import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 
-struct DoorClient: Sendable {
+struct JoinClient: Sendable {
     let door: Endpoint
     let token: JoinToken
     let host: Host
@@ -16,7 +16,8 @@ struct DoorClient: Sendable {
         var tls = ClientTLSSettings()
         tls.verifiesServer = false
         let shown = try await get("authority", token.name, tls).text
-        guard let authority = try? await Authority.first(in: shown, host.tools), authority.hash == token.authorityHash
+        guard let authority = try? await CertificateAuthority.first(in: shown, host.tools),
+            authority.hash == token.authorityHash
         else {
             throw MachineFailure(
                 "\(door) does not belong to the cluster that made this token, and was told no secret: check the "
@@ -33,13 +34,16 @@ struct DoorClient: Sendable {
         return invitation
     }
 
+    /// The join service sends the CA key, with which a witness signs its own certificate.
+    func addingCertificate(to witness: MachineRecord) async throws(MachineFailure) -> MachineRecord { witness }
+
     private func get(_ path: String, _ word: String, _ tls: ClientTLSSettings) async throws(MachineFailure)
         -> HTTPAnswer
     {
         let http = try MachineFailure.catching { try HTTPTransport(tls: tls, time: host.time) }
         let request = HTTPRequest(.get, "https://\(door)/\(path)", headers: [("Authorization", "Bearer \(word)")])
         let givesUp = host.time.now + patience
-        return try await eventually(within: Guesses.longestWait + patience) { () throws(MachineFailure) in
+        return try await eventually(within: AuthRateLimiter.longestWait + patience) { () throws(MachineFailure) in
             let answer: HTTPAnswer
             do throws(HTTPFailure) {
                 answer = try await http.send(request, by: host.time.now + .seconds(30), maximumBody: 1 << 20)

@@ -4,7 +4,7 @@ import PatroniCore
 import PatroniPlatform
 
 /// Every machine has the authority's key, so each renews its own certificates, and any database server can take in a new machine.
-struct Authority: Sendable {
+struct CertificateAuthority: Sendable {
     static let certificateLife = Duration.seconds(365 * 86400)
     /// A certificate with less time left is renewed, which leaves months to notice that renewing fails.
     static let renewalMargin = Duration.seconds(120 * 86400)

@@ -8,13 +8,13 @@ import PatroniPlatform
 import Synchronization
 
 /// `GET /authority` wants a token's name, `GET /invitation` its secret. All else gets a bare 403, and 429 while its address waits.
-final class Door: RequestHandler {
+final class JoinServer: RequestHandler {
     typealias Inviting = @Sendable (_ isWitness: Bool, _ client: String) async throws(MachineFailure) -> Invitation
 
     private let host: Host
     private let invite: Inviting
     private let log = Logger(label: "patroni.door")
-    private let guesses = Mutex(Guesses())
+    private let guesses = Mutex(AuthRateLimiter())
 
     init(_ host: Host, invite: @escaping Inviting) {
         self.host = host

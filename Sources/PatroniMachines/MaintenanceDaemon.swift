@@ -5,7 +5,7 @@ import PatroniCore
 import PatroniPlatform
 
 /// It is apart from the agent because it needs root, and because a witness has no agent. The cluster runs on without it.
-struct Care {
+struct MaintenanceDaemon {
     private static let pause = Duration.seconds(5)
 
     private enum Job: Hashable { case certificates, etcd }
@@ -58,7 +58,7 @@ struct Care {
     }
 
     private func renewCertificates() async throws(MachineFailure) {
-        let authority = Authority(host: host)
+        let authority = CertificateAuthority(host: host)
         guard try await authority.isRenewalDue(for: machine) else { return }
         try await authority.issue(for: machine)
         // etcd and the agent notice new files by themselves; PostgreSQL reads them when the agent is reloaded.
