@@ -156,14 +156,19 @@ func problems(_ patch: String) throws -> [String] {
 
     @Test(arguments: [
         ("data/pg", "/w/x/data/pg"), ("./pg", "/w/x/pg"), ("../pg", "/w/pg"), ("../../../pg", "/pg"), ("/pg", "/pg"),
-        ("~/pg", "/home/x/pg"),
+        ("~/pg", "/home/x/pg"), ("/srv/pg/", "/srv/pg"), ("//srv//pg/./", "/srv/pg"), ("~/pg/", "/home/x/pg"),
+        ("./a/./pg//", "/w/x/a/pg"), ("/srv/link/../pg", "/srv/link/../pg"), (".", "/w/x"),
+        ("~/../pg", "/home/x/../pg"),
     ])
-    func `a relative directory counts from where the program began`(written: String, path: String) throws {
-        let local = try tree(minimal).patched(with: ["postgresql": ["data_dir": .string(written)]])
+    func `directories are made absolute and are normalized`(written: String, path: String) throws {
+        let local = try tree(minimal).patched(with: [
+            "postgresql": ["data_dir": .string(written), "bin_dir": .string(written)]
+        ])
         let place = ProcessPlace(home: "/home/x", workingDirectory: "/w/x")
         let postgres = try AgentConfiguration(local: local, at: place).postgres
         #expect(postgres.dataDirectory == path)
         #expect(postgres.configDirectory == path)
+        #expect(postgres.binDirectory == path)
     }
 
     @Test func `defaults are Patroni's`() throws {

@@ -1,6 +1,7 @@
 // The local `postgresql` section laid over the dynamic one (CFG-016 to CFG-023).
 
 import PatroniCore
+import SystemPackage
 
 extension PostgresSettings {
     /// `local` and `dynamic` are whole trees. Local values have been checked; a dynamic value of a wrong type is
@@ -20,11 +21,6 @@ extension PostgresSettings {
             dataDirectory: data, passfile: reader.text("postgresql.pgpass") ?? "~/pgpass")
         proxyAddress = reader.address("postgresql.proxy_address")
         configDirectory = reader.nonEmpty("postgresql.config_dir") ?? data
-        if let place {
-            dataDirectory = place.absolute(data)
-            configDirectory = place.absolute(configDirectory)
-            passfile = place.absolute(passfile)
-        }
         configBaseName = reader.nonEmpty("postgresql.config_base_name") ?? configBaseName
         binDirectory = reader.text("postgresql.bin_dir") ?? ""
         database = reader.nonEmpty("postgresql.database") ?? database
@@ -39,6 +35,17 @@ extension PostgresSettings {
         readParameters(local: localSection, dynamic: dynamicSection)
         let known = Set(Schema.postgres.compactMap { $0.keys.dropFirst().first }).subtracting(["basebackup"])
         for (name, value) in merged.pairs where !known.contains(name) && !value.isScalar { methods[name] = value }
+        normalizePaths(at: place)
+    }
+
+    /// All other code can append to these paths, compare them and derive the names of siblings from them.
+    private mutating func normalizePaths(at place: ProcessPlace?) {
+        func normalized(_ path: String) -> String { place?.absolute(path) ?? FilePath(path).normalized.string }
+        dataDirectory = normalized(dataDirectory)
+        configDirectory = normalized(configDirectory)
+        passfile = normalized(passfile)
+        if !binDirectory.isEmpty { binDirectory = normalized(binDirectory) }
+        lostWAL.directory = lostWAL.directory.map(normalized)
     }
 
     private mutating func readBehaviour(_ reader: TreeReader) {

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 
 package enum ConfigurationFiles {
     /// The largest file that is read, in bytes.
@@ -54,17 +55,25 @@ package struct ProcessPlace: Sendable, Equatable {
         ProcessPlace(home: Machine.home, workingDirectory: Machine.workingDirectory)
     }
 
+    /// The absolute, normalized form of `path`.
     func absolute(_ path: String) -> String {
-        if path.hasPrefix("/") { return path }
-        if path.hasPrefix("~/") { return home + path.dropFirst(1) }
-        // The working directory's path has no symbolic links, so `..` is its parent.
-        var beginning = workingDirectory.split(separator: "/")
-        var rest = path.split(separator: "/")[...]
-        while let first = rest.first, first == "." || first == ".." {
-            if first == "..", !beginning.isEmpty { beginning.removeLast() }
-            rest.removeFirst()
+        var base = FilePath(path.hasPrefix("~/") ? home : workingDirectory)
+        var rest = FilePath(path.hasPrefix("~/") ? "." + path.dropFirst() : path).normalized
+        // The working directory's path has no symbolic links, so a leading `..` is its parent.
+        while rest.isRelative, !path.hasPrefix("~/"), rest.components.first?.kind == .parentDirectory {
+            base.removeLastComponent()
+            rest.components.removeFirst()
         }
-        return "/" + (beginning + rest).joined(separator: "/")
+        return base.pushing(rest).normalized.string
+    }
+}
+
+extension FilePath {
+    /// Without `.` components and redundant separators. Unlike `lexicallyNormalized()`, this keeps `..`, whose meaning depends
+    /// on symbolic links.
+    var normalized: FilePath {
+        let kept = FilePath(root: root, components.filter { $0.kind != .currentDirectory })
+        return kept.isEmpty && !isEmpty ? "." : kept
     }
 }
 

@@ -50,9 +50,10 @@ package struct ProgramsNote: Sendable, Hashable {
 extension LocalConfiguration {
     /// Puts the new programs in the place of the old ones. Blocking. patronictl runs none, and tells nothing.
     mutating func followUpgrade(tells: Bool) {
-        guard let data = values.value(at: ["postgresql", "data_dir"])?.string,
+        func normalized(_ path: String) -> String { path.isEmpty ? path : ProcessPlace.here.absolute(path) }
+        guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),
             let note = ProgramsNote.read(data),
-            note.configured == values.value(at: ["postgresql", "bin_dir"])?.string ?? ""
+            normalized(note.configured) == normalized(values.value(at: ["postgresql", "bin_dir"])?.string ?? "")
         else { return }
         values.set(.string(note.folder), at: ["postgresql", "bin_dir"])
         if !tells { return }
