@@ -102,6 +102,8 @@ struct LogFormat: Sendable {
 
     /// The line, without a line break at its end.
     func line(_ record: LogRecord) -> String {
+        var record = record
+        record.message = Self.escaped(record.message)
         var out = ""
         for part in parts {
             switch part {
@@ -110,6 +112,23 @@ struct LogFormat: Sendable {
                 let text = record.value(name, dateFormat: dateFormat).map { self.text(of: $0, precision) } ?? ""
                 let missing = String(repeating: isZero && !isLeft ? "0" : " ", count: max(0, width - text.count))
                 out += isLeft ? text + missing : missing + text
+            }
+        }
+        return out
+    }
+
+    /// Indents continuation lines and spells out control characters, so that text from outside cannot forge a log entry.
+    private static func escaped(_ message: String) -> String {
+        guard message.unicodeScalars.contains(where: \.isTerminalControl) else { return message }
+        var out = ""
+        var isLineStart = false
+        for scalar in message.unicodeScalars {
+            if isLineStart, scalar != " ", scalar != "\t" { out += "\t" }
+            isLineStart = scalar == "\n"
+            if scalar.isTerminalControl, scalar != "\n", scalar != "\t" {
+                out += "\\u" + scalar.value.padded(4, radix: 16)
+            } else {
+                out.unicodeScalars.append(scalar)
             }
         }
         return out

@@ -217,6 +217,11 @@ import Testing
 }
 
 @Suite("Metrics") struct MetricsTests {
+    @Test func `a label cannot end its line or its quotes`() {
+        let snapshot = StatusSnapshot.primary { $0.scope = "a\r\n\"\u{301}" }
+        #expect(Metrics.text(snapshot, now: noon).utf8.contains("{scope=\"a\r\\n\\\"\u{301}\",".utf8))
+    }
+
     @Test func `the primary's metrics are Patroni's`() {
         let snapshot = StatusSnapshot.primary { $0.dcsLastSeen = 1_795_237_031 }
         #expect(Metrics.text(snapshot, now: noon) == GoldenMetrics.primary + "\n")

@@ -15,6 +15,11 @@ import Testing
             file: "PatroniAgent/Loop.swift", line: 42, function: "turn(_:)", thread: 7, message: message)
     }
 
+    @Test func `a message cannot forge a log entry or control the terminal`() {
+        let line = LogFormat("%(levelname)s: %(message)s").line(Self.record("a\r\nINFO: b\u{1B}[2J\n  c"))
+        #expect(line == "WARNING: a\\u000d\n\tINFO: b\\u001b[2J\n  c")
+    }
+
     @Test(arguments: [
         ("%(levelname)s: %(message)s", "WARNING: hello"),
         ("%(levelname)-8s|%(levelname)8s|", "WARNING | WARNING|"),

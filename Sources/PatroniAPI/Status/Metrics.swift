@@ -190,6 +190,6 @@ enum Metrics {
     }
 
     private static func escaped(_ label: String) -> String {
-        label.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("\n", with: "\\n")
+        label.escaping(["\\": "\\\\", "\"": "\\\"", "\n": "\\n"])
     }
 }

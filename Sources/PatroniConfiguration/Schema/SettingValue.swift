@@ -29,19 +29,10 @@ extension JSON {
     /// As ``pythonText``, with texts in quotes.
     package var pythonRepresentation: String {
         guard case .string(let text) = self else { return pythonText }
-        let quote: Character = text.contains("'") && !text.contains("\"") ? "\"" : "'"
-        var out = String(quote)
-        for character in text {
-            switch character {
-            case "\\": out += "\\\\"
-            case "\n": out += "\\n"
-            case "\t": out += "\\t"
-            case "\r": out += "\\r"
-            case quote: out += "\\" + String(quote)
-            default: out.append(character)
-            }
-        }
-        return out + String(quote)
+        let quote: Unicode.Scalar =
+            text.unicodeScalars.contains("'") && !text.unicodeScalars.contains("\"") ? "\"" : "'"
+        let escaped = text.escaping(["\\": "\\\\", "\n": "\\n", "\t": "\\t", "\r": "\\r", quote: "\\\(quote)"])
+        return "\(quote)\(escaped)\(quote)"
     }
 }
 

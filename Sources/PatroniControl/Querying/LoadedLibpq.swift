@@ -69,10 +69,7 @@ struct LoadedLibpq {
     }
 
     static func conninfo(_ settings: [(name: String, value: String)]) -> String {
-        settings.map { setting in
-            let value = setting.value.flatMap { $0 == "'" || $0 == "\\" ? ["\\", $0] : [$0] }
-            return "\(setting.name)='\(String(value))'"
-        }.joined(separator: " ")
+        settings.map { "\($0.name)='\($0.value.escaping(["'": "\\'", "\\": "\\\\"]))'" }.joined(separator: " ")
     }
 
     /// A connection string in either of libpq's forms.

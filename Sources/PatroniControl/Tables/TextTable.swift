@@ -1,5 +1,7 @@
 // A table drawn with plus signs and dashes, its title in the upper border.
 
+import PatroniCore
+
 /// Columns, rows and their alignment.
 struct TextTable {
     enum Alignment { case left, right }
@@ -11,7 +13,7 @@ struct TextTable {
     /// Lines without a line break at the end. A cell of several lines puts a rule between all rows (CTL-083).
     func text() -> String {
         let rowLines = rows.map {
-            $0.map { $0.split(separator: "\n", omittingEmptySubsequences: false).map(String.init) }
+            $0.map { $0.splitAtLineFeeds(omittingEmptyLines: false).map { String($0).printable } }
         }
         let widths = columns.indices.map { column in
             rowLines.map { row in row[column].map(\.columns).max() ?? 0 }.reduce(columns[column].name.columns, max)
@@ -31,7 +33,7 @@ struct TextTable {
     }
 
     private func titled(_ rule: String) -> String {
-        let shown = title.prefix(max(0, rule.count - 2))
+        let shown = title.printable.prefix(max(0, rule.count - 2))
         return "+" + shown + rule.dropFirst(1 + shown.count)
     }
 

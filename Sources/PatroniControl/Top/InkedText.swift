@@ -1,5 +1,7 @@
 // Lines of text with the meaning of each part, and the escape sequences that show them on a terminal.
 
+import PatroniCore
+
 /// What a piece of text means, not which colour it has.
 enum Ink: Sendable, Hashable {
     case plain, strong, soft, good, warning, bad
@@ -91,14 +93,7 @@ enum Palette: Sendable, Hashable {
 extension String {
     /// Names, logs and answers come from outside: control characters in them must not reach the terminal.
     var printable: String {
-        guard unicodeScalars.contains(where: \.steers) else { return self }
-        return String(String.UnicodeScalarView(unicodeScalars.map { $0.steers ? " " : $0 }))
-    }
-}
-
-extension Unicode.Scalar {
-    fileprivate var steers: Bool {
-        value < 0x20 || (0x7F...0x9F).contains(value) || (0x202A...0x202E).contains(value)
-            || (0x2066...0x2069).contains(value)
+        guard unicodeScalars.contains(where: \.isTerminalControl) else { return self }
+        return String(String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl ? " " : $0 }))
     }
 }

@@ -75,7 +75,7 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
 
     /// Reads PostgreSQL's own `<timeline>.history` file: columns timeline, switchpoint, reason.
     package init(historyFile text: String) {
-        rows = text.split(separator: "\n").compactMap { line in
+        rows = text.splitAtLineFeeds().compactMap { line in
             let columns = line.split(separator: "\t", maxSplits: 2)
             guard columns.count >= 2, let timeline = UInt32(columns[0]), let switchpoint = LSN(columns[1]) else {
                 return nil

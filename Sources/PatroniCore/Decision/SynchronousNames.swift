@@ -84,11 +84,7 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     }
 
     private static func quoted(_ name: String) -> String {
-        isPlain(name)
-            ? name
-            : "\""
-                + name.split(separator: "\"", omittingEmptySubsequences: false)
-                .joined(separator: "\"\"") + "\""
+        isPlain(name) ? name : name.doubleQuoted
     }
 }
 
@@ -137,44 +133,42 @@ extension SynchronousNames {
 
     private static func tokens(_ text: String) -> [Token]? {
         var tokens: [Token] = []
-        var rest = Substring(text)
-        while let character = rest.first {
-            switch character {
+        var rest = text.unicodeScalars[...]
+        while let scalar = rest.first {
+            switch scalar {
             case ",": tokens.append(.comma)
             case "(": tokens.append(.open)
             case ")": tokens.append(.close)
             case "*": tokens.append(.word("*"))
             case "\"":
-                guard let (name, after) = quotedName(rest.dropFirst()) else { return nil }
+                rest.removeFirst()
+                guard let name = takeQuotedName(from: &rest) else { return nil }
                 tokens.append(.quoted(name))
-                rest = after
                 continue
-            case _ where character.isWhitespace: break
+            case _ where scalar.isASCII && scalar.properties.isWhitespace: break
             default:
-                let word = rest.prefix { $0 == "_" || $0 == "$" || $0.isLetter || $0.isNumber }
+                let word = rest.prefix {
+                    !$0.isASCII || $0 == "_" || $0 == "$" || $0.properties.isAlphabetic || ("0"..."9").contains($0)
+                }
                 guard !word.isEmpty else { return nil }
-                tokens.append(.word(String(word)))
-                rest = rest.dropFirst(word.count)
+                tokens.append(.word(String(String.UnicodeScalarView(word))))
+                rest = rest[word.endIndex...]
                 continue
             }
-            rest = rest.dropFirst()
+            rest.removeFirst()
         }
         return tokens
     }
 
-    /// Up to the closing quote; two quotes stand for one.
-    private static func quotedName(_ text: Substring) -> (name: String, after: Substring)? {
-        var name = ""
-        var rest = text
-        while let character = rest.popFirst() {
-            if character != "\"" {
-                name.append(character)
-            } else if rest.first == "\"" {
-                name.append("\"")
+    /// Consumes the text up to and including the closing quote. Two quotes stand for one.
+    private static func takeQuotedName(from rest: inout Substring.UnicodeScalarView) -> String? {
+        var name = String.UnicodeScalarView()
+        while let scalar = rest.popFirst() {
+            if scalar == "\"" {
+                guard rest.first == "\"" else { return String(name) }
                 rest.removeFirst()
-            } else {
-                return (name, rest)
             }
+            name.append(scalar)
         }
         return nil
     }

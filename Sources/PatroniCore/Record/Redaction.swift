@@ -48,50 +48,53 @@ package enum Redaction {
         return isHarmless ? text : withoutWords(withoutUsers(text))
     }
 
+    private typealias Scalars = Substring.UnicodeScalarView
+
     private static func withoutUsers(_ text: String) -> String {
-        var out = ""
-        var rest = text[...]
-        while let mark = rest.firstRange(of: "://") {
+        var out = String.UnicodeScalarView()
+        var rest = text.unicodeScalars[...]
+        while let mark = rest.firstRange(of: "://".unicodeScalars) {
             out += rest[..<mark.upperBound]
             rest = rest[mark.upperBound...]
-            let authority = rest.prefix { !" /?#'\"".contains($0) }
+            let authority = rest.prefix { !" /?#'\"".unicodeScalars.contains($0) }
             // A password may hold an unescaped slash: everything before the last @ of the word is removed.
-            let word = rest.prefix { !" '\"".contains($0) }
+            let word = rest.prefix { !" '\"".unicodeScalars.contains($0) }
             if let at = authority.lastIndex(of: "@") ?? word.lastIndex(of: "@") {
                 rest = rest[word.index(after: at)...]
             }
         }
-        return out + rest
+        return String(out + rest)
     }
 
     private static func withoutWords(_ text: String) -> String {
-        var out = ""
-        var rest = text[...]
+        var out = String.UnicodeScalarView()
+        var rest = text.unicodeScalars[...]
         while let equals = rest.firstIndex(of: "=") {
             let before = rest[..<equals].reversed().drop { $0 == " " }
-            let name = String(before.prefix { $0.isLetter || $0.isNumber || $0 == "_" }.reversed()).lowercased()
+            let reversed = before.prefix { $0.properties.isAlphabetic || ("0"..."9").contains($0) || $0 == "_" }
+            let name = String(String.UnicodeScalarView(reversed.reversed())).lowercased()
             out += rest[...equals]
             rest = rest[rest.index(after: equals)...]
             guard secretWords.contains(where: { name.contains($0) }) || name == "passfile" else { continue }
-            let blanks = rest.prefix { $0 == " " }
-            rest = rest[blanks.endIndex...]
-            skipValue(&rest, isInURL: "?&".contains(before.dropFirst(name.count).first ?? " "))
-            out += mark
+            rest = rest.drop { $0 == " " }
+            skipValue(&rest, isInURL: ["?", "&"].contains(before.dropFirst(reversed.count).first ?? " "))
+            out += mark.unicodeScalars
         }
-        return out + rest
+        return String(out + rest)
     }
 
     /// Removes a leading value with libpq's quotes and backslash escapes. A quote that ends the word belongs to the
     /// surrounding text.
-    private static func skipValue(_ rest: inout Substring, isInURL: Bool) {
+    private static func skipValue(_ rest: inout Scalars, isInURL: Bool) {
         let quote = rest.first == "'" || rest.first == "\"" ? rest.popFirst() : nil
-        while let character = rest.first {
+        while let scalar = rest.first {
             if quote == nil {
-                let closesText = "'\"".contains(character) && rest.dropFirst().first?.isWhitespace != false
-                if character.isWhitespace || closesText || isInURL && character == "&" { return }
+                let closesText =
+                    (scalar == "'" || scalar == "\"") && rest.dropFirst().first?.properties.isWhitespace != false
+                if scalar.properties.isWhitespace || closesText || isInURL && scalar == "&" { return }
             }
-            rest = rest.dropFirst(character == "\\" ? 2 : 1)
-            if character == quote { return }
+            rest = rest.dropFirst(scalar == "\\" ? 2 : 1)
+            if scalar == quote { return }
         }
     }
 }

@@ -76,16 +76,7 @@ package struct ServerResponse: Sendable {
     }
 
     private static func escaped(_ text: String) -> String {
-        var out = ""
-        for character in text {
-            switch character {
-            case "&": out += "&amp;"
-            case "<": out += "&lt;"
-            case ">": out += "&gt;"
-            default: out.append(character)
-            }
-        }
-        return out
+        text.escaping(["&": "&amp;", "<": "&lt;", ">": "&gt;"])
     }
 }
 
@@ -167,10 +158,10 @@ struct ResponseWriter: Sendable {
     }
 
     private static func line(_ name: String, _ value: String) -> [UInt8] {
-        Array(name.utf8) + Array(": ".utf8) + value.utf8.map { $0 < 0x20 ? 0x20 : $0 } + Array("\r\n".utf8)
+        Array((oneLine("\(name): \(value)") + "\r\n").utf8)
     }
 
-    /// A line break in a configured value must not become a header of its own.
+    /// A line break in a configured name or value must not become a header of its own.
     private static func oneLine(_ value: String) -> String {
         String(decoding: value.utf8.map { $0 < 0x20 ? 0x20 : $0 }, as: UTF8.self)
     }

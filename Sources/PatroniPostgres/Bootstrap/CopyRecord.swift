@@ -1,6 +1,7 @@
 // Notes that a copy begins: pg_basebackup fills folders outside of the data directory first, and when it breaks nothing in the
 // data directory tells of them. Blocking.
 
+import PatroniCore
 import PatroniPlatform
 
 /// The file beside the data directory that says "a copy is under way", as long as one is.
@@ -17,7 +18,7 @@ struct CopyRecord: Sendable, Hashable {
     static func read(_ data: String) -> CopyRecord? {
         guard let text = try? FileReading.text(path(data)) else { return nil }
         return CopyRecord(
-            folders: text.split(separator: "\n").compactMap { line in
+            folders: text.splitAtLineFeeds().compactMap { line in
                 let parts = line.split(separator: " ", maxSplits: 1)
                 guard parts.count == 2, let kind = OutsideFolder.Kind(rawValue: String(parts[0])) else { return nil }
                 return OutsideFolder(kind: kind, path: String(parts[1]))
@@ -25,7 +26,7 @@ struct CopyRecord: Sendable, Hashable {
     }
 
     func write(_ data: String) throws(FileError) {
-        let lines = folders.filter { !$0.path.contains("\n") }.map { "\($0.kind.rawValue) \($0.path)\n" }
+        let lines = folders.filter { !$0.path.unicodeScalars.contains("\n") }.map { "\($0.kind.rawValue) \($0.path)\n" }
         try DurableFile.write(Self.path(data), Self.header + lines.joined())
     }
 

@@ -1,9 +1,9 @@
 // Names and texts inside statements that take no parameters.
 
+import PatroniCore
+
 enum SQLQuoting {
-    static func identifier(_ name: String) -> String {
-        "\"" + name.replacing("\"", with: "\"\"") + "\""
-    }
+    static func identifier(_ name: String) -> String { name.doubleQuoted }
 
     /// With quotes only where the name needs them, behind a schema.
     static func name(_ name: String) -> String {
@@ -17,7 +17,7 @@ enum SQLQuoting {
     }
 
     static func literal(_ text: String) -> String {
-        let quoted = "'" + text.replacing("'", with: "''").replacing("\\", with: "\\\\") + "'"
-        return text.contains("\\") ? "E" + quoted : quoted
+        let quoted = "'" + text.escaping(["'": "''", "\\": "\\\\"]) + "'"
+        return text.unicodeScalars.contains("\\") ? "E" + quoted : quoted
     }
 }

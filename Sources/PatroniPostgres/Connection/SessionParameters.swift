@@ -1,5 +1,7 @@
 // The session parameters that the agent's statements depend on, whatever the server, database or role configures.
 
+import PatroniCore
+
 /// Values for one session. They are applied with `SET` after connecting, because the valid names depend on the server
 /// version and because `SET LOCAL … TO DEFAULT` can then still reveal the configured values.
 struct SessionParameters: Sendable {
@@ -26,14 +28,14 @@ struct SessionParameters: Sendable {
     }
 
     /// Takes no snapshot, so a standby accepts it at any isolation level.
-    var script: String { values.map { "SET \($0.name) = '\($0.value)';" }.joined() }
+    var script: String { values.map { "SET \($0.name) = \(SQLQuoting.literal($0.value));" }.joined() }
 
     /// Begins a transaction in which the parameters have their configured values.
     var beginWithDefaults: String { "BEGIN;" + values.map { "SET LOCAL \($0.name) TO DEFAULT;" }.joined() }
 
     /// `PGOPTIONS` for PostgreSQL's client programs.
     var options: String {
-        values.map { "-c \($0.name)=\($0.value.replacing(" ", with: "\\ "))" }.joined(separator: " ")
+        values.map { "-c \($0.name)=\($0.value.escaping([" ": "\\ ", "\\": "\\\\"]))" }.joined(separator: " ")
     }
 }
 

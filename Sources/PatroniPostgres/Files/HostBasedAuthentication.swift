@@ -1,6 +1,7 @@
 // pg_hba.conf and pg_ident.conf: which clients may connect (CFG-258).
 
 import PatroniConfiguration
+import PatroniCore
 
 /// Texts of the access files.
 enum HostBasedAuthentication {
@@ -12,12 +13,18 @@ enum HostBasedAuthentication {
     /// While a custom bootstrap runs, the restored cluster's passwords are not known: the local superuser and
     /// replication user log in without one, from this machine only (HA-061).
     static func trust(_ settings: PostgresSettings) -> String {
-        let superuser = settings.superuser.username.isEmpty ? "all" : settings.superuser.username
+        let superuser = settings.superuser.username.isEmpty ? "all" : role(settings.superuser.username)
         return ConfigurationText.header
             + [("local", ""), ("host", "samehost")].map { kind, address in
-                "\(kind)\treplication\t\(settings.replication.username)\t\(address)\ttrust\n"
+                "\(kind)\treplication\t\(role(settings.replication.username))\t\(address)\ttrust\n"
                     + "\(kind)\tall\t\(superuser)\t\(address)\ttrust\n"
             }.joined()
+    }
+
+    /// Unquoted, a name could be a keyword, a list, a group, a file or a regular expression. The format has no escape for a
+    /// line break, so a name with one matches no role.
+    private static func role(_ name: String) -> String {
+        name != "all" && SQLQuoting.name(name) == name ? name : name.escaping(["\n": " ", "\r": " "]).doubleQuoted
     }
 }
 
@@ -30,13 +37,6 @@ enum ConfigurationText {
     /// YAML's blocks end in a line break, which PostgreSQL only reads as an escape: one of its own makes it refuse the
     /// whole file.
     static func quoted(_ value: String) -> String {
-        value.unicodeScalars.reduce(into: "'") { out, scalar in
-            switch scalar {
-            case "\n": out += "\\n"
-            case "\r": out += "\\r"
-            case "'", "\\": out += "\(scalar)\(scalar)"
-            default: out.unicodeScalars.append(scalar)
-            }
-        } + "'"
+        "'" + value.escaping(["\n": "\\n", "\r": "\\r", "'": "''", "\\": "\\\\"]) + "'"
     }
 }

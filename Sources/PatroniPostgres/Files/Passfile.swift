@@ -1,6 +1,7 @@
 // The file from which libpq takes the passwords of the tools and of the WAL receiver (CFG-262).
 
 import PatroniConfiguration
+import PatroniCore
 import PatroniPlatform
 
 /// Lines of a password file.
@@ -45,17 +46,15 @@ enum Passfile {
     /// Base backups and pg_rewind skip names that begin with `pgsql_tmp`, so the password is not copied.
     static func fallbackPath(_ files: ServerFiles) -> String { files.data + "/pgsql_tmp.pgpass" }
 
-    private static func lines(_ text: String) -> Set<Substring> { Set(text.split(separator: "\n")) }
+    private static func lines(_ text: String) -> Set<Substring> { Set(text.splitAtLineFeeds()) }
 
     private static func field(_ value: String?) -> String {
         guard let value, !value.isEmpty else { return "*" }
         return escape(value)
     }
 
+    /// The format has no escape for a line break, and text after one would become an entry of its own.
     private static func escape(_ text: String) -> String {
-        text.reduce(into: "") { out, character in
-            if character == ":" || character == "\\" { out += "\\" }
-            out.append(character)
-        }
+        Substring(text.unicodeScalars.prefix { $0 != "\n" }).escaping([":": "\\:", "\\": "\\\\"])
     }
 }

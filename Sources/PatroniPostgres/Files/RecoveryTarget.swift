@@ -1,5 +1,6 @@
 // The recovery target that a restore tool or an operator has left in a data directory.
 
+import PatroniCore
 import PatroniPlatform
 
 /// Where a point-in-time recovery is to stop.
@@ -13,7 +14,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
 
     /// Reads the text of configuration files, in which later lines take precedence. Nil if it sets no target.
     init?(configuration text: String) {
-        for line in text.split(whereSeparator: \.isNewline) {
+        for line in text.splitAtLineFeeds() {
             guard let (name, value) = Self.setting(in: line) else { continue }
             let isTimeline = name == "recovery_target_timeline"
             guard isTimeline || Self.stopPoints.contains(name) else { continue }

@@ -2,6 +2,7 @@
 // Blocking: only ever called through offPool.
 
 import Glibc
+import PatroniCore
 import PatroniPlatform
 
 /// A file that this program writes for the server.
@@ -99,7 +100,7 @@ struct ServerFileWriter: Sendable {
     func stripAutomaticConfiguration() throws(FileError) -> Bool {
         let path = files.automaticConfiguration
         guard let text = try? FileReading.text(path, limit: Self.limit) else { return false }
-        let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+        let lines = text.splitAtLineFeeds(omittingEmptyLines: false)
         let kept = lines.filter { line in
             RecoveryTarget.setting(in: line).map { !ParameterRules.isRecovery($0.name) } ?? true
         }

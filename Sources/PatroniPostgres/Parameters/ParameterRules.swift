@@ -26,8 +26,20 @@ enum ParameterRules {
         if let rules = ordinary[name.lowercased()] {
             return check(name, value, rules, version, isKnownToServer)
         }
-        if name.contains(".") { return .accepted(value) }
+        if isCustomName(name) { return .accepted(value) }
         return check(name, value, [], version, isKnownToServer)
+    }
+
+    /// Names are written without quotes, so any other character would be a syntax error or begin another setting.
+    private static func isCustomName(_ name: String) -> Bool {
+        let parts = name.unicodeScalars.split(separator: ".", omittingEmptySubsequences: false)
+        func isLetter(_ scalar: Unicode.Scalar) -> Bool {
+            !scalar.isASCII || scalar.properties.isAlphabetic || scalar == "_"
+        }
+        return parts.count > 1
+            && parts.allSatisfy { part in
+                part.first.map(isLetter) == true && part.allSatisfy { isLetter($0) || ("0"..."9").contains($0) }
+            }
     }
 
     /// Checks a recovery setting before it is written.

@@ -80,7 +80,7 @@ enum RunningSettings {
 
     private static func array(_ texts: [String]) -> String {
         let quoted = texts.map { text in
-            "\"" + text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"") + "\""
+            "\"" + text.escaping(["\\": "\\\\", "\"": "\\\""]) + "\""
         }
         return "{" + quoted.joined(separator: ",") + "}"
     }

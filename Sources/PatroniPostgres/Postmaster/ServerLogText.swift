@@ -66,20 +66,20 @@ struct ServerLogText: Sendable, Hashable {
         var rows: [[String]] = []
         var row = [""]
         var isQuoted = false
-        var previous: Character = "\n"
-        for character in text {
-            if character == "\"" {
-                if !isQuoted, previous == "\"" { row[row.count - 1].append(character) }
+        var previous: Unicode.Scalar = "\n"
+        for scalar in text.unicodeScalars {
+            if scalar == "\"" {
+                if !isQuoted, previous == "\"" { row[row.count - 1].unicodeScalars.append(scalar) }
                 isQuoted.toggle()
-            } else if isQuoted || character != "," && character != "\n" {
-                row[row.count - 1].append(character)
-            } else if character == "," {
+            } else if isQuoted || scalar != "," && scalar != "\n" {
+                row[row.count - 1].unicodeScalars.append(scalar)
+            } else if scalar == "," {
                 row.append("")
             } else {
                 rows.append(row)
                 row = [""]
             }
-            previous = character
+            previous = scalar
         }
         return rows + [row]
     }

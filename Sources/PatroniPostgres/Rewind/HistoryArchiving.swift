@@ -177,7 +177,7 @@ struct HistoryArchiving: Sendable {
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
         let copy = files.wal + "/patroni.history"
-        let line = ArchiveCommand.text(restoreCommand, path: copy, file: name(timeline))
+        let line = ArchiveCommand.text(restoreCommand, path: "pg_wal/patroni.history", file: name(timeline))
         let result = try? await programs.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.data, line],
             by: time.now + Self.restorePatience)

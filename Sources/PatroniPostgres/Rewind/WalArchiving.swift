@@ -76,7 +76,8 @@ struct WalArchiving: Sendable {
     }
 
     private func run(_ command: String, for file: String, by deadline: Moment) async throws(ProgramError) -> String? {
-        let line = ArchiveCommand.text(command, path: "\(files.wal)/\(file)", file: file)
+        // The path is relative, as PostgreSQL's is, so that the shell does not interpret the name of the data directory.
+        let line = ArchiveCommand.text(command, path: "pg_wal/\(file)", file: file)
         logger.info("Trying to archive \(file): \(line)")
         // The server runs it in its data directory, where commands may name files relatively; through a shell, as PostgreSQL
         // does it (HA-402).

@@ -8,11 +8,11 @@ package struct CommandWords: Sendable, Hashable {
     /// Nil when there is no word in it, or a quote is not closed.
     package init?(_ text: String) {
         var words: [String] = []
-        var word = ""
+        var word = String.UnicodeScalarView()
         var isInWord = false
-        var rest = Substring(text)
-        while let character = rest.popFirst() {
-            switch character {
+        var rest = text.unicodeScalars[...]
+        while let scalar = rest.popFirst() {
+            switch scalar {
             case "'":
                 guard let end = rest.firstIndex(of: "'") else { return nil }
                 word += rest[..<end]
@@ -26,30 +26,30 @@ package struct CommandWords: Sendable, Hashable {
                 guard let next = rest.popFirst() else { return nil }
                 word.append(next)
                 isInWord = true
-            case _ where character.isWhitespace:
-                if isInWord { words.append(word) }
-                word = ""
+            case _ where scalar.isASCII && scalar.properties.isWhitespace:
+                if isInWord { words.append(String(word)) }
+                word.removeAll()
                 isInWord = false
             default:
-                word.append(character)
+                word.append(scalar)
                 isInWord = true
             }
         }
-        if isInWord { words.append(word) }
+        if isInWord { words.append(String(word)) }
         guard let first = words.first, !first.isEmpty else { return nil }
         executable = first
         arguments = Array(words.dropFirst())
     }
 
-    private static func doubleQuoted(_ rest: inout Substring) -> String? {
-        var text = ""
-        while let character = rest.popFirst() {
-            if character == "\"" { return text }
-            if character == "\\", let next = rest.first, next == "\"" || next == "\\" {
+    private static func doubleQuoted(_ rest: inout Substring.UnicodeScalarView) -> String.UnicodeScalarView? {
+        var text = String.UnicodeScalarView()
+        while let scalar = rest.popFirst() {
+            if scalar == "\"" { return text }
+            if scalar == "\\", let next = rest.first, next == "\"" || next == "\\" {
                 text.append(next)
                 rest.removeFirst()
             } else {
-                text.append(character)
+                text.append(scalar)
             }
         }
         return nil

@@ -1,0 +1,17 @@
+// Text from outside stays text in tables and connection strings.
+
+import PatroniCore
+import Testing
+
+@testable import PatroniControl
+
+@Suite struct EscapedOutputTests {
+    @Test func `a table cell cannot control the terminal`() {
+        let table = TextTable(columns: [("A", .left)], rows: [["a\u{1B}[2J\r\nb"]])
+        #expect(table.text() == "+--------+\n| A      |\n+--------+\n| a [2J  |\n| b      |\n+--------+")
+    }
+
+    @Test func `a quote before a combining mark is escaped in a connection string`() {
+        #expect(LoadedLibpq.conninfo([("user", "a'\u{301} host=x")]) == "user='a\\'\u{301} host=x'")
+    }
+}
