@@ -120,8 +120,9 @@ demo: install-dependencies ## a cluster that loses its primary (DCS=etcd3: on et
 format: ## rewrite the sources in the project's format
 	$(SWIFT) format format -i -r $(SOURCES)
 
-lint: ## format check, warnings are errors
+lint: ## swift-format, shellcheck, ruff and mypy; warnings are errors
 	$(SWIFT) format lint --strict -r $(SOURCES)
+	scripts/lint-scripts
 
 IMAGE_BUILDER ?= podman
 image: release ## the container image `patroni`, from dist/ (IMAGE_BUILDER=podman, buildah or docker)
@@ -148,4 +149,4 @@ docs: build-tests ## rewrite what is written from the code: settings, rules, con
 	scripts/conformance-table
 
 clean: ## remove what was built
-	rm -rf .build .build-release .build-coverage dist
+	rm -rf .build .build-lint .build-release .build-coverage dist
