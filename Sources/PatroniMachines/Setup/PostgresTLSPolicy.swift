@@ -1,5 +1,6 @@
 // The TLS requirements that a new cluster places on superuser, replication and rewind connections.
 
+import PatroniConfiguration
 import PatroniCore
 
 /// Only `init` applies this policy. A node that joins copies the settings of an existing member.
