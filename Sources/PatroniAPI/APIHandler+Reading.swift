@@ -39,7 +39,8 @@ extension APIHandler {
         let picture = await picture(for: request)
         let isPrimary = ServerSummary(picture.snapshot, now: time.now).role == .primary
         let report = isPrimary ? await writes.newest(.looking) : nil
-        return .page(200, "text/plain", picture.body(.metrics, at: time.now, writes: report))
+        let maintenance = await EtcdReport.readMetrics(scope: picture.snapshot.scope)
+        return .page(200, "text/plain", picture.body(.metrics, at: time.now, writes: report) + maintenance)
     }
 
     func why(_ request: ServerRequest) async -> ServerResponse {

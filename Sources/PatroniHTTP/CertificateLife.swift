@@ -59,9 +59,15 @@ extension StoreSettings {
 }
 
 /// The time in which a certificate is valid.
-struct CertificateLife: Sendable, Hashable {
-    var start: WallTime
-    var end: WallTime
+package struct CertificateLife: Sendable, Hashable {
+    package var start: WallTime
+    package var end: WallTime
+
+    /// The validity period of the first certificate in `pem`, or nil if there is none.
+    package init?(pem: String) {
+        guard let certificate = try? NIOSSLCertificate.fromPEMBytes(Array(pem.utf8)).first else { return nil }
+        self.init(certificate)
+    }
 
     init(start: WallTime, end: WallTime) {
         self.start = start
@@ -73,7 +79,7 @@ struct CertificateLife: Sendable, Hashable {
         end = WallTime(secondsSince1970: Int64(certificate.notValidAfter))
     }
 
-    func isGood(at now: WallTime) -> Bool { start <= now && now < end }
+    package func isGood(at now: WallTime) -> Bool { start <= now && now < end }
 
     /// Nil while it is valid for long. A warning in the last fifth of a short life is soon enough: programs renew such
     /// certificates.

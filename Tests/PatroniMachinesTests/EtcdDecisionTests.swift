@@ -45,7 +45,10 @@ import Testing
 
     @Test func `chores that take a member away wait for a whole cluster`() {
         func chore(_ states: String, _ status: JSONObject = [:], installed: String? = nil) -> EtcdChore? {
-            EtcdCondition(survey: survey(states, status), address: "10.0.0.1", installed: installed).chore
+            EtcdCondition(
+                survey: survey(states, status), address: "10.0.0.1", installed: installed,
+                availableSpace: ["pg1": 1 << 30]
+            ).chore
         }
         let hollow: JSONObject = ["dbSize": "200000000", "dbSizeInUse": "1000000"]
         #expect(chore("www") == nil)

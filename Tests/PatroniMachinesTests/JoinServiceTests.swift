@@ -1,5 +1,6 @@
 // The door that `join` asks, over real TLS: whom it answers, whom the new machine believes, and when it is shut.
 
+import Logging
 import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
@@ -9,7 +10,7 @@ import Testing
 
 @testable import PatroniMachines
 
-@Suite("The door") struct JoinServiceTests {
+@Suite("The join service") struct JoinServiceTests {
     private final class Open: Sendable {
         let machine: TestMachine
         let token: JoinToken
@@ -57,8 +58,9 @@ import Testing
 
     @Test func `a token opens it, and one of another cluster's authority is not believed`() async throws {
         let door = try await Open()
-        #expect(
-            try await door.ask(try JoinToken("\(door.token)\n")) == Invitation(scope: "shop", seenAddress: "127.0.0.1"))
+        var expected = Invitation(scope: "shop", seenAddress: "127.0.0.1")
+        expected.files[SetupPlan.authority] = try OwnedFile.read(door.machine.layout.authority)
+        #expect(try await door.ask(try JoinToken("\(door.token)\n")) == expected)
         #expect(try await door.ask(door.token, asWitness: true).scope == "witnessed")
         var foreign = door.token
         foreign.authorityHash = String(repeating: "0", count: 64)
@@ -77,6 +79,64 @@ import Testing
         #expect(await complaint { _ = try await door.ask(token) }.contains("Check the address"))
     }
 
+    /// Responds as a join service does, and records the secrets that it receives.
+    private final class Recorder: RequestHandler {
+        let authority: String
+        let secrets = Mutex<[String]>([])
+
+        init(authority: String) { self.authority = authority }
+
+        func answer(_ request: ServerRequest) -> ServerResponse? { nil }
+
+        func respond(_ request: ServerRequest) async -> ServerResponse {
+            if request.path == "/authority" { return .text(200, authority) }
+            secrets.withLock { $0.append(request.header("Authorization") ?? "") }
+            return .json(200, Invitation(scope: "shop", seenAddress: request.clientAddress).json)
+        }
+    }
+
+    @Test func `a server with a node's certificate receives only the tokens of earlier versions`() async throws {
+        let node = try await TestMachine(1)
+        let recorder = Recorder(authority: try OwnedFile.read(node.layout.authority))
+        let place = Endpoint(host: "127.0.0.1", port: node.layout.ports.door)
+        let server = HTTPServer(handler: recorder, log: Logger(label: "test"), time: SystemTime())
+        let identity = TLSIdentity(certificateFile: node.layout.memberIdentity)
+        try await server.apply(ServerOptions(listen: place, tls: ServerTLSSettings(identity: identity)))
+        var token = try await TokenFile(host: node.host).add(life: .seconds(3600)).token
+
+        let client = JoinClient(door: place, token: try JoinToken("\(token)"), host: node.host)
+        #expect(await complaint { _ = try await client.invitation(asWitness: false) }.contains("secret was not sent"))
+        #expect(recorder.secrets.withLock { $0 }.isEmpty)
+
+        token.name = "0123456789abcdef"
+        let earlier = JoinClient(door: place, token: token, host: node.host)
+        #expect(try await earlier.invitation(asWitness: false).scope == "shop")
+        await server.stop(by: SystemTime().now + .seconds(5))
+    }
+
+    @Test func `a witness receives a certificate for its own key, and an earlier version is told to upgrade`()
+        async throws
+    {
+        let door = try await Open()
+        let witness = try await TestMachine(3, beside: door.machine, role: .witness)
+        try OwnedFile.remove(witness.layout.authorityKey, witness.layout.memberIdentity, witness.layout.etcdIdentity)
+        var record = witness.record
+        record.stage = .settingUp(SetupPlan())
+        let client = JoinClient(door: door.place, token: door.token, host: witness.host)
+        let files = try #require(try await client.addingCertificate(to: record).plan).files
+        #expect(Array(files.keys) == ["member.pem"])
+        try OwnedFile.write(witness.layout.memberIdentity, try #require(files["member.pem"]), for: .owner)
+        try await CertificateAuthority(host: witness.host).issue(for: witness.record)
+        #expect(try !witness.certificates().isRenewalDue())
+
+        for (name, address) in [(CertificateSubject.joinServiceName, "127.0.0.3"), ("pg3", "::1%x, DNS:other")] {
+            (record.name, record.address) = (name, address)
+            #expect(
+                await complaint { _ = try await client.addingCertificate(to: record) }.contains("rejected the join"))
+        }
+        #expect(try await door.get("invitation?witness", door.token.secret).text.contains("Upgrade the patroni-swift"))
+    }
+
     @Test func `without a token it says nothing, makes the address wait, and shuts with the last token`() async throws {
         let time = StillTime()
         let door = try await Open(time: time)
@@ -87,7 +147,7 @@ import Testing
             let answer = try await door.get(path, word)
             #expect(answer.status == 403 && answer.body.isEmpty)
             #expect(try await door.get("invitation", door.token.secret).status == 429)
-            time.pass(AuthRateLimiter.longestWait)
+            time.pass(AuthRateLimiter.maximumDelay)
         }
         #expect(try await door.get("invitation", door.token.secret).status == 200)
         time.pass(.seconds(3600))
@@ -98,15 +158,15 @@ import Testing
     @Test func `an address gets about one guess a minute, and many addresses share a wait`() {
         var (guesses, tries) = (AuthRateLimiter(), 0)
         let start = Moment(nanoseconds: 0)
-        for second in 0..<3600 where guesses.mayTry("a", at: start + .seconds(second)) {
-            guesses.wasWrong("a", at: start + .seconds(second))
+        for second in 0..<3600 where guesses.allows("a", at: start + .seconds(second)) {
+            guesses.recordFailure("a", at: start + .seconds(second))
             tries += 1
         }
         #expect(tries == 65)
-        #expect(guesses.mayTry("b", at: start + .seconds(3599)))
+        #expect(guesses.allows("b", at: start + .seconds(3599)))
         guesses = AuthRateLimiter()
-        for address in 0...AuthRateLimiter.addresses { guesses.wasWrong("\(address)", at: start) }
-        #expect(!guesses.mayTry("new", at: start))
+        for address in 0...AuthRateLimiter.maximumAddresses { guesses.recordFailure("\(address)", at: start) }
+        #expect(!guesses.allows("new", at: start))
     }
 
     @Test(arguments: ["", "K1", "K1abc.def.012", "K2" + String(repeating: "0", count: 114)])

@@ -56,10 +56,7 @@ import Testing
             try await withoutCertificate.send(
                 HTTPRequest(.get, pg1.url + "/version"), by: SystemTime().now + .seconds(30))
         }
-        let authority = CertificateAuthority(host: pg1.host)
-        #expect(try await !authority.isRenewalDue(for: pg1.record))
-        try await authority.issue(for: pg1.record, life: .seconds(100 * 86400))
-        #expect(try await authority.isRenewalDue(for: pg1.record))
+        try await pg1.certificates(clockOffset: 300).renew()
         let new = try await CertificateAuthority.first(in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools)
             .hash
         for port in [pg1.layout.ports.etcdClients, pg1.layout.ports.etcdPeers] {
@@ -85,12 +82,17 @@ import Testing
         }
         #expect(refusal.contains("space exceeded"))
         let full = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
-            let condition = EtcdCondition(survey: try await admin.survey(), address: "127.0.0.1", quota: quota)
+            let condition = EtcdCondition(
+                survey: try await admin.survey(), address: "127.0.0.1", quota: quota, availableSpace: ["pg1": 1 << 30])
             guard condition.chore == .freeSpace else { throw MachineFailure("no alarm is seen") }
             return condition
         }
         #expect(full.troubles.contains { $0.hasPrefix("etcd is full") })
         let upkeep = EtcdUpkeep(admin: admin, host: pg1.host)
+        var cramped = full
+        cramped.availableSpace = ["pg1": 1 << 20]
+        #expect(await complaint { _ = try await upkeep.carryOut(.freeSpace, cramped) }.contains("of free disk space"))
+        #expect(try await admin.survey().hasAlarm("NOSPACE"))
         #expect(try await upkeep.carryOut(.freeSpace, full) != nil)
         try await admin.call(pg1.url, "kv/put", put)
 

@@ -18,17 +18,22 @@ final class TestMachine: Sendable {
     var url: String { layout.clientURL(record.address) }
 
     /// With the authority and the ports of `cluster`, or with new ones.
-    init(_ number: Int, beside cluster: TestMachine? = nil, time: any TimeSource = SystemTime()) async throws {
+    init(
+        _ number: Int, beside cluster: TestMachine? = nil, role: MachineRecord.Role = .server,
+        time: any TimeSource = SystemTime()
+    ) async throws {
         let user = try #require(SystemUser.current).name
         var layout = Layout(root: "\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())")
         (layout.postgres, layout.etcd) = (user, user)
         var free: Set<Int> = []
-        while free.count < 3 { free.insert(Int(try #require(Machine.freePort()))) }
+        while free.count < 4 { free.insert(Int(try #require(Machine.freePort()))) }
         let ports = Array(free)
-        layout.ports = cluster?.layout.ports ?? .init(door: ports[0], etcdClients: ports[1], etcdPeers: ports[2])
+        layout.ports =
+            cluster?.layout.ports
+            ?? .init(restAPI: ports[3], door: ports[0], etcdClients: ports[1], etcdPeers: ports[2])
         host = Host(layout: layout, time: time, say: { _ in })
         record = MachineRecord(
-            scope: "shop", name: "pg\(number)", address: "127.0.0.\(number)", role: .server, runsEtcd: true,
+            scope: "shop", name: "pg\(number)", address: "127.0.0.\(number)", role: role, runsEtcd: true,
             stage: .member)
         for folder in [layout.certificates, layout.etcdConfiguration, layout.state] { try FileTree.create(folder) }
         let authority: (certificate: String, key: String)
@@ -44,11 +49,21 @@ final class TestMachine: Sendable {
     }
 
     deinit {
-        if let process = etcd.withLock({ $0 }) {
-            _ = try? process.send(SIGKILL)
-            for _ in 0..<500 where !process.hasExited { usleep(10000) }
-        }
+        stopEtcd()
         try? FileTree.remove(layout.root)
+    }
+
+    func stopEtcd() {
+        guard let process = etcd.withLock({ $0 }) else { return }
+        _ = try? process.send(SIGKILL)
+        for _ in 0..<500 where !process.hasExited { usleep(10000) }
+    }
+
+    /// This node's certificates, as seen with a clock that is wrong by `days`.
+    func certificates(clockOffset days: Int = 0) -> NodeCertificates {
+        var host = host
+        host.time = ShiftedTime(offset: .seconds(days * 86400))
+        return NodeCertificates(host: host, node: record)
     }
 
     /// With the variables of its file, as the unit starts it.
@@ -73,6 +88,15 @@ final class TestMachine: Sendable {
         return try await CertificateAuthority.first(in: shown, host.tools).hash
     }
 }
+
+struct ShiftedTime: TimeSource {
+    let offset: Duration
+    var now: Moment { SystemTime().now }
+    var wallTime: WallTime { SystemTime().wallTime + offset }
+    func sleep(until deadline: Moment) async { await SystemTime().sleep(until: deadline) }
+}
+
+let projectRoot = DurableFile.directory(of: DurableFile.directory(of: DurableFile.directory(of: #filePath)))
 
 /// The text of the failure that `body` ends with; empty when it succeeds.
 func complaint(_ body: () async throws -> Void) async -> String {

@@ -98,3 +98,71 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning, scope: batman, name: pg3}
       exp_annotations: {summary: 'pg3 of batman is far behind its primary'}
+- name: etcd loses a member and then quorum, while the stopped service on pg2 still reports a healthy cluster
+  interval: 1m
+  input_series:
+  - {series: 'patroni_maintenance_last_run_timestamp_seconds{scope="shop",name="pg1"}', values: 0+60x60}
+  - {series: 'patroni_etcd_voters{scope="shop",name="pg1"}', values: 3x60}
+  - {series: 'patroni_etcd_healthy_voters{scope="shop",name="pg1"}', values: 3x9 2x19 0x30}
+  - {series: 'patroni_etcd_has_quorum{scope="shop",name="pg1"}', values: 1x29 0x30}
+  - {series: 'patroni_maintenance_last_run_timestamp_seconds{scope="shop",name="pg2"}', values: 0x60}
+  - {series: 'patroni_etcd_voters{scope="shop",name="pg2"}', values: 3x60}
+  - {series: 'patroni_etcd_healthy_voters{scope="shop",name="pg2"}', values: 3x60}
+  - {series: 'patroni_etcd_has_quorum{scope="shop",name="pg2"}', values: 1x60}
+  alert_rule_test:
+  - {eval_time: 9m, alertname: PatroniEtcdMemberDown}
+  - {eval_time: 20m, alertname: PatroniEtcdNoQuorum}
+  - eval_time: 20m
+    alertname: PatroniEtcdMemberDown
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop}
+      exp_annotations: {summary: 'An etcd member of shop is unhealthy or unreachable'}
+  - eval_time: 35m
+    alertname: PatroniEtcdNoQuorum
+    exp_alerts:
+    - exp_labels: {severity: critical, scope: shop}
+      exp_annotations: {summary: 'The etcd cluster of shop has lost quorum, so no failover is possible'}
+- name: certificates with 365, 100 and 10 days left
+  interval: 1m
+  input_series:
+  - {series: 'patroni_certificate_expiry_timestamp_seconds{scope="shop",name="pg1",node="pg1"}', values: 31536000x20}
+  - {series: 'patroni_certificate_expiry_timestamp_seconds{scope="shop",name="pg1",node="pg2"}', values: 8640000x20}
+  - {series: 'patroni_certificate_expiry_timestamp_seconds{scope="shop",name="pg1",node="pg3"}', values: 864000x20}
+  - {series: 'patroni_certificate_expiry_timestamp_seconds{scope="shop",name="pg2",node="pg3"}', values: 864000x20}
+  alert_rule_test:
+  - eval_time: 15m
+    alertname: PatroniCertificateNotRenewed
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop, node: pg2}
+      exp_annotations: {summary: 'The certificate of pg2 in shop is overdue for renewal'}
+    - exp_labels: {severity: warning, scope: shop, node: pg3}
+      exp_annotations: {summary: 'The certificate of pg3 in shop is overdue for renewal'}
+  - eval_time: 15m
+    alertname: PatroniCertificateExpiring
+    exp_alerts:
+    - exp_labels: {severity: critical, scope: shop, node: pg3}
+      exp_annotations: {summary: 'The certificate of pg3 in shop expires within 14 days'}
+- name: patroni-care is healthy on pg1, stopped on pg2, failing on pg3, not started on pg4, and not used by batman
+  interval: 1m
+  input_series:
+  - {series: 'patroni_version{scope="shop",name="pg1"}', values: 40105x30}
+  - {series: 'patroni_version{scope="shop",name="pg2"}', values: 40105x30}
+  - {series: 'patroni_version{scope="shop",name="pg3"}', values: 40105x30}
+  - {series: 'patroni_version{scope="shop",name="pg4"}', values: 40105x30}
+  - {series: 'patroni_version{scope="batman",name="pg1"}', values: 40105x30}
+  - {series: 'patroni_maintenance_last_run_timestamp_seconds{scope="shop",name="pg1"}', values: 0+60x30}
+  - {series: 'patroni_maintenance_failing_jobs{scope="shop",name="pg1"}', values: 0x30}
+  - {series: 'patroni_maintenance_last_run_timestamp_seconds{scope="shop",name="pg2"}', values: 0x30}
+  - {series: 'patroni_maintenance_failing_jobs{scope="shop",name="pg2"}', values: 0x30}
+  - {series: 'patroni_maintenance_last_run_timestamp_seconds{scope="shop",name="pg3"}', values: 0+60x30}
+  - {series: 'patroni_maintenance_failing_jobs{scope="shop",name="pg3"}', values: 1x30}
+  alert_rule_test:
+  - eval_time: 20m
+    alertname: PatroniMaintenanceFailing
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop, name: pg2}
+      exp_annotations: {summary: 'patroni-care on pg2 in shop is stopped or failing'}
+    - exp_labels: {severity: warning, scope: shop, name: pg3}
+      exp_annotations: {summary: 'patroni-care on pg3 in shop is stopped or failing'}
+    - exp_labels: {severity: warning, scope: shop, name: pg4}
+      exp_annotations: {summary: 'patroni-care on pg4 in shop is stopped or failing'}

@@ -72,3 +72,38 @@ groups:
     for: 1d
     labels: {severity: info}
     annotations: {summary: 'A setting of {{ $labels.name }} in {{ $labels.scope }} waits for a restart of PostgreSQL'}
+# Only clusters that `patroni init` has set up have these metrics: docs/etcd.md
+- name: patroni-maintenance
+  rules:
+  - alert: PatroniEtcdNoQuorum
+    # The last values of a stopped patroni-care are ignored.
+    expr: max by (scope) (patroni_etcd_has_quorum
+      and time() - patroni_maintenance_last_run_timestamp_seconds < 300) == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: 'The etcd cluster of {{ $labels.scope }} has lost quorum, so no failover is possible'}
+  - alert: PatroniEtcdMemberDown
+    expr: max by (scope) (patroni_etcd_voters - patroni_etcd_healthy_voters
+      and time() - patroni_maintenance_last_run_timestamp_seconds < 300) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: 'An etcd member of {{ $labels.scope }} is unhealthy or unreachable'}
+  - alert: PatroniCertificateNotRenewed
+    # Certificates are renewed 120 days before they expire.
+    expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds) - time() < 110 * 86400
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: 'The certificate of {{ $labels.node }} in {{ $labels.scope }} is overdue for renewal'}
+  - alert: PatroniCertificateExpiring
+    expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+    for: 10m
+    labels: {severity: critical}
+    annotations: {summary: 'The certificate of {{ $labels.node }} in {{ $labels.scope }} expires within 14 days'}
+  - alert: PatroniMaintenanceFailing
+    # The last term is a member whose service has not run since boot, in a cluster where others have the service.
+    expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds > 300
+      or patroni_maintenance_failing_jobs > 0
+      or (patroni_version unless patroni_maintenance_failing_jobs) and on (scope) patroni_maintenance_failing_jobs)
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: 'patroni-care on {{ $labels.name }} in {{ $labels.scope }} is stopped or failing'}

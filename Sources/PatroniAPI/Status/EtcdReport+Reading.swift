@@ -12,4 +12,12 @@ extension EtcdReport {
         }
         return EtcdReport(json)?.passedOn(by: member, at: time.wallTime)
     }
+
+    /// The maintenance service's metrics; empty on a node that `patroni init` or `join` has not set up.
+    static func readMetrics(scope: String) async -> [UInt8] {
+        let path = metricsPath(scope: scope)
+        // The path is on tmpfs, so this check does not block, and it saves most agents a thread switch.
+        guard FileReading.exists(path) else { return [] }
+        return await offPool { (try? FileReading.bytes(path)) ?? [] }
+    }
 }

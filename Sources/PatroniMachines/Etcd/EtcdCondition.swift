@@ -16,31 +16,54 @@ struct EtcdCondition: Sendable {
     var quota = EtcdSettings.defaultQuota
     /// The version of the installed program, when that is another file than the one that runs.
     var installed: String?
+    /// Free bytes on the disk of each member, by name. The other nodes' values are the last that they published.
+    var availableSpace: [String: Int64] = [:]
+
+    /// Room for two more of etcd's preallocated WAL files.
+    static let spaceReserve: Int64 = 128 << 20
 
     var own: EtcdSurvey.Member? { survey.member(at: address) }
 
     var chore: EtcdChore? {
-        guard let status = own?.status, survey.hasMajority else { return nil }
+        guard let own, own.status != nil, survey.hasMajority else { return nil }
         if survey.hasAlarm("NOSPACE") { return .freeSpace }
         // Both take this member away for a moment, which only a whole cluster can afford.
         guard survey.isWhole else { return nil }
         if installed != nil, upgradeObstacle == nil { return .restart }
-        let free = status.size - status.sizeInUse
-        return free > quota / 32 && free > status.sizeInUse ? .defragment : nil
+        return isFragmented && spaceObstacle(for: own) == nil ? .defragment : nil
     }
 
-    /// etcd goes from one minor version to the next, and never back.
+    /// Nil if this node's member is not responding.
+    var upgradePath: EtcdUpgradePath? {
+        guard let version = own?.status?.version else { return nil }
+        let oldest = survey.members.compactMap { $0.status?.version }.min { EtcdUpgradePath.isOlder($0, than: $1) }
+        return EtcdUpgradePath(own: version, oldest: oldest ?? version)
+    }
+
     var upgradeObstacle: String? {
-        let running = survey.members.compactMap { $0.status.map { Self.minor($0.version) } }
-        guard let installed, let own, let version = own.status?.version, let oldest = running.min() else { return nil }
-        let new = Self.minor(installed)
-        if new >= Self.minor(version), new <= oldest + 1 { return nil }
-        return "etcd \(installed) is installed on \(own.label), and can't follow \(version), which keeps running. "
-            + "Install the same or the next minor version before that machine restarts."
+        guard let installed, let own, let path = upgradePath, let reason = path.obstacle(to: installed) else {
+            return nil
+        }
+        return "etcd \(installed) is installed on \(own.label), and can't follow \(path.own), which keeps running. "
+            + "\(reason) Do not restart that node until then."
     }
 
-    private static func minor(_ version: String) -> Int {
-        version.split(separator: ".").prefix(2).reduce(0) { $0 * 1000 + (Int($1) ?? 0) }
+    /// Why `member` cannot be defragmented. Defragmentation writes a second copy of the data, and etcd exits if its disk fills up.
+    func spaceObstacle(for member: EtcdSurvey.Member) -> String? {
+        guard let available = availableSpace[member.name] else {
+            return "The free disk space of etcd on \(member.label) is unknown. Check patroni-care on that node."
+        }
+        let size = member.status?.sizeInUse ?? 0
+        let required = size + size / 4 + Self.spaceReserve
+        if available >= required { return nil }
+        return "Defragmenting etcd on \(member.label) requires \(ByteCount(required).short) of free disk space, but "
+            + "\(ByteCount(available).short) is available. Free some space on that node."
+    }
+
+    private var isFragmented: Bool {
+        guard let status = own?.status else { return false }
+        let free = status.size - status.sizeInUse
+        return free > quota / 32 && free > status.sizeInUse
     }
 
     var summary: String {
@@ -69,6 +92,7 @@ struct EtcdCondition: Sendable {
                         + "raise ETCD_QUOTA_BACKEND_BYTES in /etc/patroni-etcd/etcd.conf on each machine.")
             }
         }
+        if let own, isFragmented, let obstacle = spaceObstacle(for: own) { found.append(obstacle) }
         if survey.hasAlarm("NOSPACE") {
             found.append("etcd is full and refuses writes. patroni-care frees what old versions of keys take.")
         }

@@ -1,8 +1,10 @@
 // The file that tells this machine's member of etcd who it is.
 
+import PatroniCore
 import PatroniPlatform
 
-/// Variables as etcd documents them; patroni-etcd.service passes them on. Names and addresses in it are checked words.
+/// Variables as etcd documents them; patroni-etcd.service passes them on. systemd interprets quotes, backslashes and
+/// line breaks in such a file, so only values that need no escaping are written.
 struct EtcdSettings: Sendable {
     static let defaultQuota: Int64 = 2 << 30
 
@@ -15,10 +17,24 @@ struct EtcdSettings: Sendable {
         return value.flatMap { $0 > 0 ? $0 : nil } ?? Self.defaultQuota
     }
 
+    /// Accepts only `https://HOST:PORT`. Every client of etcd can change the members' URLs, so they are untrusted input.
+    static func check(url: String) throws(MachineFailure) {
+        let pattern = #/https://(?:[A-Za-z0-9][A-Za-z0-9._\-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}/#
+        guard url.wholeMatch(of: pattern.matchingSemantics(.unicodeScalar)) == nil else { return }
+        throw MachineFailure(
+            "invalid etcd member URL \(JSON.string(url).text()): expected https://HOST:PORT", isFinal: true)
+    }
+
     /// `others`: the members that are there; none for a new cluster.
     func write(for machine: MachineRecord, joining others: [EtcdSurvey.Member]) throws(MachineFailure) {
         let (client, peer) = (layout.clientURL(machine.address), layout.peerURL(machine.address))
-        let members = others.map { "\($0.label)=\($0.peerURL)" } + ["\(machine.name)=\(peer)"]
+        for name in [machine.name, machine.scope] { try MachineRecord.check(name, as: "the name") }
+        for url in [client, peer] + others.map(\.peerURL) { try Self.check(url: url) }
+        // etcd identifies the other members by their URLs, so a name that is empty or unsafe can be replaced.
+        let members =
+            others.enumerated().map { index, member in
+                "\(MachineRecord.isValid(name: member.name) ? member.name : "_\(index)")=\(member.peerURL)"
+            } + ["\(machine.name)=\(peer)"]
         let text = """
             # This machine's member of etcd. After a change: systemctl restart patroni-etcd, on one machine at a time.
             ETCD_NAME=\(machine.name)
@@ -56,4 +72,8 @@ struct EtcdSettings: Sendable {
             """
         try OwnedFile.write(layout.etcdSettings, text, for: .group(of: layout.etcd))
     }
+}
+
+extension MachineRecord {
+    static func isValid(name: String) -> Bool { (try? check(name, as: "the name")) != nil }
 }

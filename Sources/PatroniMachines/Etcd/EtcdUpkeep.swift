@@ -15,6 +15,7 @@ struct EtcdUpkeep: Sendable {
         _ = try await admin.inTurn(own.name, url) { () throws(MachineFailure) in
             let now = try await admin.survey()
             guard now.isWhole, let own = now.member(at: condition.address) else { return }
+            if chore == .defragment, let obstacle = condition.spaceObstacle(for: own) { throw MachineFailure(obstacle) }
             try await admin.handOver(from: own, in: now)
             if chore == .restart {
                 try await EtcdSnapshots(host: host).take(from: url, before: "upgrade")
@@ -37,8 +38,16 @@ struct EtcdUpkeep: Sendable {
         // This fails when another machine has compacted up to the same revision.
         let compaction: JSONObject = ["revision": JSON(condition.own?.status?.revision), "physical": true]
         _ = try? await admin.call(url, "kv/compaction", compaction, within: .seconds(120))
-        for member in condition.survey.members where member.isWell {
+        var obstacles: [String] = []
+        for var member in condition.survey.members where member.isWell {
             guard let url = member.clientURL else { continue }
+            // The compaction has reduced the amount that has to be copied.
+            member.status = EtcdSurvey.Status(try await admin.call(url, "maintenance/status"))
+            if member.status?.size ?? 0 < condition.quota / 2 { continue }
+            if let obstacle = condition.spaceObstacle(for: member) {
+                obstacles.append(obstacle)
+                continue
+            }
             // A member compacts by itself, so it may need a moment more than the one that was asked.
             try await eventually(within: .seconds(10)) { () throws(MachineFailure) in
                 if try await size(at: url) < condition.quota / 2 { return }
@@ -49,6 +58,7 @@ struct EtcdUpkeep: Sendable {
                 }
             }
         }
+        guard obstacles.isEmpty else { throw MachineFailure("etcd is still full. " + obstacles.joined(separator: " ")) }
         for alarm in try await admin.call(url, "maintenance/alarm", ["action": "GET"])["alarms"]?.array ?? []
         where alarm["alarm"] == "NOSPACE" {
             let end: JSONObject = ["action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": alarm["memberID"] ?? "0"]

@@ -1,25 +1,25 @@
-// Makes guessing slow: after each wrong token an address waits twice as long before the next one is looked at.
+// Slows down token guessing: after each failure, an address has to wait twice as long before its next attempt.
 
 import PatroniCore
 
 struct AuthRateLimiter: Sendable {
-    static let longestWait = Duration.seconds(60)
-    /// Beyond so many addresses all further ones share one wait, which bounds both memory and guesses.
-    static let addresses = 1024
-    private static let memory = Duration.seconds(600)
+    static let maximumDelay = Duration.seconds(60)
+    /// Any further addresses share one delay, which bounds both memory and the number of guesses.
+    static let maximumAddresses = 1024
+    private static let retention = Duration.seconds(600)
 
-    private var waits: [String: (length: Duration, ends: Moment)] = [:]
+    private var delays: [String: (length: Duration, end: Moment)] = [:]
 
-    func mayTry(_ address: String, at now: Moment) -> Bool { waits[key(address)].map { now >= $0.ends } ?? true }
+    func allows(_ address: String, at now: Moment) -> Bool { delays[key(address)].map { now >= $0.end } ?? true }
 
-    mutating func wasWrong(_ address: String, at now: Moment) {
-        waits = waits.filter { now - $0.value.ends < Self.memory }
+    mutating func recordFailure(_ address: String, at now: Moment) {
+        delays = delays.filter { now - $0.value.end < Self.retention }
         let key = key(address)
-        let length = waits[key].map { min($0.length * 2, Self.longestWait) } ?? .seconds(1)
-        waits[key] = (length, now + length)
+        let length = delays[key].map { min($0.length * 2, Self.maximumDelay) } ?? .seconds(1)
+        delays[key] = (length, now + length)
     }
 
     private func key(_ address: String) -> String {
-        waits[address] != nil || waits.count < Self.addresses ? address : "*"
+        delays[address] != nil || delays.count < Self.maximumAddresses ? address : "*"
     }
 }

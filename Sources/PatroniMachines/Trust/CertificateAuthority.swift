@@ -1,96 +1,101 @@
-// The cluster's certificate authority, and the certificates that it signs for this machine.
+// The cluster's certificate authority (CA). Database nodes hold its key, and witnesses only its certificate.
 
 import PatroniCore
+import PatroniHTTP
 import PatroniPlatform
 
-/// Every machine has the authority's key, so each renews its own certificates, and any database server can take in a new machine.
+/// The clock is not trusted. A certificate starts when the CA certificate does, and never expires before the one that it
+/// replaces. Every peer that accepted the old certificate therefore accepts the new one, whatever any clock shows.
 struct CertificateAuthority: Sendable {
     static let certificateLife = Duration.seconds(365 * 86400)
-    /// A certificate with less time left is renewed, which leaves months to notice that renewing fails.
-    static let renewalMargin = Duration.seconds(120 * 86400)
-    /// etcd reads the authority only when it starts, so this one is made to outlast the cluster.
+    /// etcd reads the CA certificate only at startup, so it has to outlast the cluster.
     private static let ownLife = Duration.seconds(100 * 365 * 86400)
-    /// A machine whose clock is behind accepts a certificate that was signed a moment ago.
-    private static let backdating = Duration.seconds(86400)
 
     let host: Host
     private var layout: Layout { host.layout }
 
-    /// A new authority, as PEM texts.
+    var hasKey: Bool { FileReading.exists(layout.authorityKey) }
+
+    func validity() throws(MachineFailure) -> CertificateLife {
+        guard let life = CertificateLife(pem: try OwnedFile.read(layout.authority)) else {
+            throw MachineFailure("\"\(layout.authority)\" does not contain a certificate")
+        }
+        return life
+    }
+
+    /// Creates a CA, as PEM texts. It is valid from 1970, so a clock that is ahead during `init` does no harm.
     func create(for scope: String) async throws(MachineFailure) -> (certificate: String, key: String) {
         let extensions = "basicConstraints = critical, CA:true, pathlen:0\nkeyUsage = critical, keyCertSign"
-        return try await sign("/O=patroni/CN=\(scope)", extensions, life: Self.ownLife, isSelfSigned: true)
+        let request = try await SigningRequest(host.tools)
+        let period = (WallTime(secondsSince1970: 0), host.time.wallTime + Self.ownLife)
+        let certificate = try await sign(
+            request.text, "/O=patroni/CN=\(scope)", extensions, period, ownKey: request.key)
+        return (certificate, request.key)
     }
 
-    /// Writes new keys and certificates for the agent with its PostgreSQL, and for etcd.
-    func issue(for machine: MachineRecord, life: Duration = certificateLife) async throws(MachineFailure) {
-        // etcd's JSON gateway is a client of its own server with the server's certificate, so both purposes are needed.
-        let extensions = """
-            basicConstraints = critical, CA:false
-            keyUsage = critical, digitalSignature
-            extendedKeyUsage = serverAuth, clientAuth
-            subjectAltName = IP:\(machine.address), IP:127.0.0.1, DNS:localhost, DNS:\(machine.name)
-            """
-        for (path, user) in identities(of: machine) {
-            // Without a common name: once etcd has logins, its gateway refuses certificates that have one.
-            let new = try await sign("/O=patroni/OU=\(machine.name)", extensions, life: life, isSelfSigned: false)
-            try OwnedFile.write(path, new.certificate + new.key, for: .group(of: user))
+    /// Installs the certificates of a node that is being set up.
+    func issue(for machine: MachineRecord) async throws(MachineFailure) {
+        let certificates = NodeCertificates(host: host, node: machine)
+        if hasKey { return try await certificates.renew() }
+        // A witness has received its certificate from the join service.
+        try await certificates.install(try OwnedFile.read(layout.memberIdentity))
+    }
+
+    /// Returns a new certificate followed by its key.
+    func identity(for subject: CertificateSubject, replacing expiry: WallTime?) async throws(MachineFailure) -> String {
+        let request = try await SigningRequest(host.tools)
+        return try await sign(request.text, for: subject, replacing: expiry) + request.key
+    }
+
+    /// Uses only the public key of `request`. `expiry` is the end of the certificate that the new one replaces.
+    func sign(_ request: String, for subject: CertificateSubject, replacing expiry: WallTime?)
+        async throws(MachineFailure) -> String
+    {
+        let (own, now) = (try validity(), host.time.wallTime)
+        guard own.isGood(at: now) else {
+            throw MachineFailure(
+                "could not sign a certificate: the clock (\(now.iso8601())) is outside the validity period of the CA")
         }
+        let end = min(max(now + Self.certificateLife, expiry ?? now), own.end)
+        return try await sign(request, subject.distinguishedName, subject.extensions, (own.start, end), ownKey: nil)
     }
 
-    /// Also when a certificate is missing or can't be read.
-    func isRenewalDue(for machine: MachineRecord) async throws(MachineFailure) -> Bool {
-        for (path, _) in identities(of: machine) {
-            let words = ["openssl", "x509", "-noout", "-checkend", "\(Self.renewalMargin.wholeSeconds)", "-in", path]
-            if try await !host.tools.succeeds(words) { return true }
-        }
-        return false
-    }
-
-    /// The first certificate of `text`, alone, and its SHA-256 hash: further ones in the text gain no trust by it.
+    /// The first certificate of `text` and its SHA-256 hash. Any further certificates are discarded, so they gain no trust.
     static func first(in text: String, _ tools: Tools) async throws(MachineFailure) -> (pem: String, hash: String) {
         let output = try await tools.run(["openssl", "x509", "-fingerprint", "-sha256"], input: text)
         let parts = output.split(separator: "\n", maxSplits: 1)
         guard parts.count == 2, let hash = parts[0].split(separator: "=").last else {
-            throw MachineFailure("openssl names no fingerprint of the cluster's authority")
+            throw MachineFailure("openssl did not print the fingerprint of the certificate")
         }
         return (String(parts[1]), hash.lowercased().filter(\.isHexDigit))
     }
 
-    private func identities(of machine: MachineRecord) -> [(path: String, user: String)] {
-        [(layout.memberIdentity, layout.postgres)] + (machine.runsEtcd ? [(layout.etcdIdentity, layout.etcd)] : [])
-    }
-
-    /// By `openssl ca`, as no other command of OpenSSL 3.0 sets the beginning of a certificate's life.
+    /// Uses `openssl ca`, the only command of OpenSSL 3.0 that can set the start date. With `ownKey`, the result is self-signed.
     private func sign(
-        _ subject: String, _ extensions: String, life: Duration, isSelfSigned: Bool
-    ) async throws(MachineFailure) -> (certificate: String, key: String) {
+        _ request: String, _ subject: String, _ extensions: String, _ period: (start: WallTime, end: WallTime),
+        ownKey: String?
+    ) async throws(MachineFailure) -> String {
         try await host.withScratch { folder throws(MachineFailure) in
-            let (settings, key, request) = (folder + "/openssl.cnf", folder + "/key", folder + "/request")
-            try OwnedFile.write(folder + "/index", "", for: .owner)
-            try OwnedFile.write(settings, Self.settings(in: folder, extensions), for: .owner)
-            try await host.tools.run([
-                "openssl", "req", "-config", settings, "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                "-nodes", "-subj", subject, "-keyout", key, "-out", request,
-            ])
+            let files = [
+                "index": "", "openssl.cnf": Self.settings(in: folder, extensions), "request": request,
+                "key": ownKey ?? "",
+            ]
+            for (name, text) in files { try OwnedFile.write("\(folder)/\(name)", text, for: .owner) }
             let signer =
-                isSelfSigned
-                ? ["-selfsign", "-keyfile", key] : ["-cert", layout.authority, "-keyfile", layout.authorityKey]
-            let now = host.time.wallTime
-            let certificate = try await host.tools.run(
+                ownKey == nil
+                ? ["-cert", layout.authority, "-keyfile", layout.authorityKey]
+                : ["-selfsign", "-keyfile", folder + "/key"]
+            return try await host.tools.run(
                 [
-                    "openssl", "ca", "-config", settings, "-batch", "-notext", "-in", request, "-startdate",
-                    Self.date(now - Self.backdating), "-enddate", Self.date(now + life),
+                    "openssl", "ca", "-config", folder + "/openssl.cnf", "-batch", "-notext", "-in",
+                    folder + "/request",
+                    "-subj", subject, "-startdate", Self.date(period.start), "-enddate", Self.date(period.end),
                 ] + signer)
-            return (certificate, try OwnedFile.read(key))
         }
     }
 
     private static func settings(in folder: String, _ extensions: String) -> String {
         """
-        [req]
-        distinguished_name = names
-        [names]
         [ca]
         default_ca = cluster
         [cluster]

@@ -7,7 +7,7 @@ struct Invitation: Sendable, Equatable {
     var scope: String
     /// The inviting member's configuration as it is now; empty for a witness, which needs no password.
     var settings = JSONObject()
-    /// PEM texts by their names: the authority with its key, and the files of a store that is not the cluster's own.
+    /// PEM texts by their names: the CA certificate, the CA key (not for a witness), and the files of an external DCS.
     var files: [String: String] = [:]
     var postgresVersion: Int?
     /// The members that the store knows.
@@ -27,10 +27,10 @@ struct Invitation: Sendable, Equatable {
         let member = try LocalMember(host)
         self.init(scope: machine.scope, seenAddress: client)
         files[SetupPlan.authority] = try OwnedFile.read(host.layout.authority)
-        files[SetupPlan.authorityKey] = try OwnedFile.read(host.layout.authorityKey)
         if machine.runsEtcd { etcdMembers = try await EtcdAdmin(host, machine).survey().members }
         names = try await member.cluster().members.map(\.name.text)
         if isWitness { return }
+        files[SetupPlan.authorityKey] = try OwnedFile.read(host.layout.authorityKey)
         settings = member.settings
         for (path, name) in MemberSettings.storeFiles(in: settings) where !machine.runsEtcd {
             files[name] = try OwnedFile.read(settings.value(at: path[...])?.string ?? "")
@@ -49,6 +49,19 @@ struct Invitation: Sendable, Equatable {
         postgresVersion = json["postgres_version"]?.int.map { Int($0) }
         names = json["names"].words
         etcdMembers = (json["etcd"]?.array ?? []).map(EtcdSurvey.Member.init)
+    }
+
+    /// Checks the values that become file names, etcd settings or arguments of commands that run as root.
+    func validate() throws(MachineFailure) {
+        try MachineRecord.check(scope, as: "the cluster's name")
+        let expected =
+            [SetupPlan.authority, SetupPlan.authorityKey] + MemberSettings.storeFiles(in: settings).map(\.name)
+        if let name = files.keys.first(where: { !expected.contains($0) }) {
+            throw MachineFailure("the join service sent an unexpected file: \(JSON.string(name).text())")
+        }
+        for member in etcdMembers {
+            for url in [member.peerURL, member.clientURL].compactMap(\.self) { try EtcdSettings.check(url: url) }
+        }
     }
 
     var json: JSON {

@@ -24,5 +24,11 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
         self.init(authorityHash: parts[0], name: parts[1], secret: parts[2])
     }
 
+    /// Starts the name of every token whose join service has its own certificate. The token, not the server, determines how the
+    /// server is verified, so an impostor cannot force a downgrade. Earlier versions treat the prefix as random digits.
+    static let verifiedServicePrefix = "000002"
+
+    var requiresServiceCertificate: Bool { name.hasPrefix(Self.verifiedServicePrefix) }
+
     var description: String { "K1\(authorityHash).\(name).\(secret)" }
 }

@@ -23,7 +23,8 @@ struct TokenFile: Sendable {
     func add(life: Duration) async throws(MachineFailure) -> Entry {
         let hash = try await CertificateAuthority.first(in: try OwnedFile.read(host.layout.authority), host.tools).hash
         let token = JoinToken(
-            authorityHash: hash, name: try await host.tools.secret(bytes: 8), secret: try await host.tools.secret())
+            authorityHash: hash, name: JoinToken.verifiedServicePrefix + (try await host.tools.secret(bytes: 5)),
+            secret: try await host.tools.secret())
         let new: Entry = (token, host.time.wallTime + life)
         let rows = (valid + [new]).map { entry -> JSON in
             ["token": .string("\(entry.token)"), "ends": .string(entry.ends.iso8601())]
