@@ -99,11 +99,12 @@ import Testing
 
     /// Figures age, so each stands once, beside the command that repeats it.
     @Test func `measured figures stand in one place`() {
-        let figure = #/\b\d+\.\d+ ?(?:s|ms|µs|kB|MB|MiB|GB|%)(?:\W|$)/#
+        let figure = #/\b\d+\.\d+ ?(?:s|ms|µs|kB|MB|MiB|GB|%)(?!\w)/#
+        let benchmarks = Set((Self.manual.pages["docs/performance.md"] ?? "").matches(of: figure).map(\.output))
         for (path, text) in Self.manual.pages where path != "docs/performance.md" {
             for line in Manual.prose(text).split(separator: "\n") where line.firstMatch(of: figure) != nil {
-                // The README's headline.
-                if path == "README.md", line.hasPrefix("**In figures:**") { continue }
+                // The README can quote results, but only those that the benchmark page has.
+                if path == "README.md", benchmarks.isSuperset(of: line.matches(of: figure).map(\.output)) { continue }
                 Issue.record("\(path): move this to docs/performance.md: \(line)")
             }
         }
