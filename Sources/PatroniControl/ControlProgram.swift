@@ -6,6 +6,7 @@ import Logging
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
+import SystemPackage
 
 /// The program `patronictl`.
 package enum ControlProgram {
@@ -34,7 +35,8 @@ package enum ControlProgram {
 
     /// Everything but the process around it. Returns the exit code (CTL-012).
     static func run(
-        _ arguments: [String], environment: [String: String], terminal: any Terminal, bootstrapsLog: Bool = false
+        _ arguments: [String], environment: [String: String], terminal: any Terminal, bootstrapsLog: Bool = false,
+        systemDirectory: String = "/etc/patroni"
     ) async -> Int32 {
         let command: any ControlCommand
         switch parse(arguments, terminal) {
@@ -49,7 +51,8 @@ package enum ControlProgram {
         let logger = Logger(label: "patronictl")
         do throws(ControlError) {
             let session = ControlSession(
-                terminal: terminal, configuration: try configuration(command.patronictl, environment, logger),
+                terminal: terminal,
+                configuration: try configuration(command.patronictl, environment, systemDirectory, logger),
                 logger: logger)
             try await session.run(command)
             return 0
@@ -100,7 +103,7 @@ package enum ControlProgram {
     }
 
     private static func configuration(
-        _ options: Patronictl, _ environment: [String: String], _ logger: Logger
+        _ options: Patronictl, _ environment: [String: String], _ systemDirectory: String, _ logger: Logger
     ) throws(ControlError) -> ControlConfiguration {
         let named = options.configFile ?? environment["PATRONICTL_CONFIG_FILE"]
         let path = named ?? defaultFile(environment)
@@ -109,16 +112,39 @@ package enum ControlProgram {
                 "Provided config file \(path) not existing or no read rights."
                     + " Check the -c/--config-file parameter")
         }
-        let local: LocalConfiguration
-        do throws(ConfigurationError) {
-            local = try ConfigurationLoader(path: path, environment: environment).load(allowsNothing: true)
-        } catch { throw .failed(error.description) }
+        let url = options.storeURL ?? environment["DCS_URL"]
+        var local = try load(path, environment)
+        let hasOwnConfiguration =
+            FileReading.exists(path) || url != nil || environment["PATRONI_CONFIGURATION"]?.isEmpty == false
+            || StoreSettings.isConfigured(in: local.values)
+        if !hasOwnConfiguration, try holdsConfiguration(systemDirectory) {
+            local = try load(systemDirectory, environment)
+        }
         for warning in local.warnings { logger.warning("\(warning)") }
         var tree = local.values
-        if let url = options.storeURL ?? environment["DCS_URL"] { tree = try StoreAddress.apply(url, to: tree) }
+        if let url { tree = try StoreAddress.apply(url, to: tree) }
         do throws(ConfigurationError) {
             return try ControlConfiguration(local: tree, insecure: options.insecure)
         } catch { throw .failed(error.description) }
+    }
+
+    private static func load(_ path: String, _ environment: [String: String]) throws(ControlError) -> LocalConfiguration
+    {
+        do throws(ConfigurationError) {
+            return try ConfigurationLoader(path: path, environment: environment).load(allowsNothing: true)
+        } catch { throw .failed(error.description) }
+    }
+
+    /// False if the directory is missing or has no YAML file. Throws if this user cannot read it.
+    private static func holdsConfiguration(_ directory: String) throws(ControlError) -> Bool {
+        guard FileReading.exists(directory) else { return false }
+        let names = (try? FileReading.names(in: directory))?.filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
+        guard let names, names.allSatisfy({ access(FilePath(directory).appending($0).string, R_OK) == 0 }) else {
+            throw .failed(
+                "could not read the configuration in \"\(directory)\"\n"
+                    + "HINT: Run patronictl as root or postgres, or specify a configuration file with -c.")
+        }
+        return !names.isEmpty
     }
 
     private static func defaultFile(_ environment: [String: String]) -> String {

@@ -3,6 +3,11 @@
 import PatroniCore
 
 extension StoreSettings {
+    /// Whether `tree` has a DCS section, valid or not.
+    package static func isConfigured(in tree: JSONObject) -> Bool {
+        (Schema.availableStores + Schema.missingStores).contains { tree[$0]?.isFalsy == false }
+    }
+
     /// The first store section that this program supports; one that only Patroni supports is an error when there is no
     /// other.
     package init(tree: JSONObject) throws(ConfigurationError) {
