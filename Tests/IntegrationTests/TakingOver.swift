@@ -38,6 +38,7 @@ extension IntegrationTests {
                 listen_addresses = '127.0.0.1'
                 unix_socket_directories = '\(member.folder)'
                 work_mem = '7MB'
+                app.tenant = 'acme'
                 max_connections = 77
                 archive_mode = on
                 archive_command = 'cp %p /nowhere'" | \(user) tee -a \(member.dataDirectory)/postgresql.conf >/dev/null
@@ -80,6 +81,7 @@ extension IntegrationTests {
                 #expect(try await member.sql("SELECT t FROM mine") == "old")
                 #expect(try await member.sql("SHOW work_mem") == "7MB")
                 #expect(try await member.sql("SHOW max_connections") == "77")
+                #expect(try await member.rest("GET", "/config").body.contains(#""app.tenant": "acme""#))
                 // Only the cluster's name waits for a restart.
                 let page = try await member.rest("GET", "/patroni").body
                 let reason = #""pending_restart_reason": {"cluster_name": {"old_value": "", "new_value": "batman"}}"#

@@ -1,6 +1,5 @@
 // What a running PostgreSQL server tells about itself, as far as a configuration needs it (CFG-310, CFG-311).
 
-import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
@@ -27,13 +26,6 @@ struct ServerFacts: Sendable {
         pg_catalog.current_setting('ident_file') AS ident, pg_catalog.current_setting('listen_addresses') AS listen,
         pg_catalog.current_setting('port') AS port
         """
-    private static let made = """
-        SELECT name, pg_catalog.current_setting(name) AS value FROM pg_catalog.pg_settings
-        WHERE context <> 'internal' AND setting <> '(disabled)' AND name NOT LIKE 'recovery_target%'
-        AND source IN ('configuration file', 'command line', 'environment variable')
-        OR name IN (\(ControlledParameter.all.map { "'\($0.name)'" }.joined(separator: ", ")))
-        ORDER BY name
-        """
     private static let roles = """
         SELECT rolname FROM pg_catalog.pg_roles WHERE rolreplication AND rolcanlogin AND NOT rolsuper ORDER BY rolname
         """
@@ -46,7 +38,8 @@ struct ServerFacts: Sendable {
             guard let facts = try await connection.query(question, by: deadline).first else {
                 throw .connectionLost("no answer about the server")
             }
-            let settings = try await connection.queryConfigured(made, by: deadline)
+            let settings =
+                facts["super"] == "on" ? try await connection.queryConfigured(ExplicitSettings.query, by: deadline) : []
             server = ServerFacts(
                 version: await connection.serverVersion, facts: facts,
                 settings: settings.compactMap { row in row["name"].flatMap { name in row["value"].map { (name, $0) } }
