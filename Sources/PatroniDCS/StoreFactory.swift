@@ -97,7 +97,8 @@ package enum StoreFactory {
         case .etcd3(let settings):
             return try leased { () throws(HTTPFailure) in
                 let gateway = try EtcdGateway(
-                    settings: settings.asMeant(isControl: isControl), seed: seed, time: time, logger: logger)
+                    settings: settings.asMeant(isControl: isControl), seed: seed, time: time, logger: logger,
+                    membershipFile: isControl ? nil : EtcdMembership.path(scope: cluster.scope))
                 return EtcdServer(gateway: gateway, path: path, logger: logger)
             }
         }

@@ -32,14 +32,22 @@ actor EtcdGateway: EtcdClient {
     private var hasSeenOldTerm = false
     /// Counts changes of the servers' leader, as far as their answers show them, and rebuilt clusters.
     private(set) var term = 0
+    /// Where this node's ``EtcdMembership`` is stored. Nil for clients that do not act as a member.
+    private let membershipFile: String?
+    private var membership: EtcdMembership?
+    /// A node can be removed only while it is unreachable. This is therefore reset whenever the agent might have been: when no
+    /// server responds, and when it needs a new lease.
+    private var isMembershipVerified = false
 
     /// `discovery`: for a name server that isn't the system's.
     init(
-        settings: Etcd3Settings, seed: Int, time: any TimeSource, logger: Logger, discovery: EtcdDiscovery? = nil
+        settings: Etcd3Settings, seed: Int, time: any TimeSource, logger: Logger, discovery: EtcdDiscovery? = nil,
+        membershipFile: String? = nil
     ) throws(HTTPFailure) {
         self.settings = settings
         self.time = time
         self.logger = logger
+        self.membershipFile = membershipFile
         http = try HTTPTransport(tls: settings.tls, time: time, logger: logger)
         hosts = EtcdHosts(
             settings, startingAt: seed, discovery: discovery ?? EtcdDiscovery(settings, time: time))
@@ -56,6 +64,7 @@ actor EtcdGateway: EtcdClient {
         _ path: String, _ body: JSONObject, isUrgent: Bool = true, by deadline: Moment
     ) async throws(StoreFailure) -> Answered<EtcdAnswer> {
         var mayRenewToken = true
+        if path == "lease/grant" { isMembershipVerified = false }
         let answer = try await repeating(isUrgent: isUrgent, by: deadline) { host, end throws(RequestFailure) in
             switch try await attempt(host, path, body, by: end) {
             case .success(let json): return EtcdAnswer(json: json)
@@ -75,6 +84,7 @@ actor EtcdGateway: EtcdClient {
         _ path: String, _ body: JSONObject, offset: Int, headBy deadline: Moment
     ) async throws(StoreFailure) -> HTTPStream {
         do throws(RequestFailure) {
+            try await verifyMembership(at: hosts.behind(offset), by: deadline)
             let request = try await request(hosts.behind(offset), path, body, by: deadline)
             do throws(HTTPFailure) { return try await http.stream(request, headBy: deadline) } catch {
                 throw RequestFailure(Self.name, error)
@@ -107,6 +117,7 @@ actor EtcdGateway: EtcdClient {
     private func attempt(
         _ host: String, _ path: String, _ body: JSONObject, by deadline: Moment
     ) async throws(RequestFailure) -> Result<JSON, EtcdRefusal> {
+        try await verifyMembership(at: host, by: deadline)
         let result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
         guard case .success(let json) = result, let header = EtcdHeader(json["header"] ?? json["result"]?["header"])
         else { return result }
@@ -122,8 +133,39 @@ actor EtcdGateway: EtcdClient {
         return result
     }
 
+    /// A removed node still has a valid certificate, so the agent itself has to refrain from using etcd.
+    private func verifyMembership(at host: String, by deadline: Moment) async throws(RequestFailure) {
+        guard !isMembershipVerified, let membershipFile else { return }
+        // If the disk hangs, the last contents apply.
+        let limit = time.now + min(.milliseconds(500), (deadline - time.now) / 2)
+        if let stored = await offPool(by: limit, time: time, { EtcdMembership.read(membershipFile) }) {
+            membership = stored
+        }
+        if let membership {
+            let removal = StoreFailure(.denied, "\(EtcdMembership.removalMessage). \(EtcdMembership.removalHint)")
+            if membership.isRemoved { throw .refused(removal) }
+            var list = JSON.null
+            for (path, body) in [("kv/range", EtcdMembership.readBarrier), ("cluster/member/list", [:])] {
+                let result: Result<JSON, EtcdRefusal>
+                do throws(RequestFailure) {
+                    result = try await post(try await request(host, path, body, by: deadline), host, by: deadline)
+                } catch {
+                    // The caller's own request was not sent.
+                    if case .unknown(let failure, _) = error { throw .notDone(failure) }
+                    throw error
+                }
+                // The caller's request deals with an expired token, and the check is repeated.
+                guard case .success(let json) = result else { return }
+                list = json
+            }
+            if membership.isAbsent(from: list) { throw .refused(removal) }
+        }
+        isMembershipVerified = true
+    }
+
     /// When all servers that answer have a lower term, the cluster was rebuilt, and none of them is cut off.
     func doubtServers() {
+        isMembershipVerified = false
         hosts.reconsider()
         if hasSeenOldTerm { (newest, hasSeenOldTerm, term) = (nil, false, term + 1) }
     }

@@ -1,0 +1,55 @@
+// The identity of the etcd member that `patroni init` or `patroni join` runs on this node.
+
+import PatroniCore
+import PatroniPlatform
+
+/// A node belongs to its cluster for as long as etcd lists this member. etcd never reuses a member ID, so a replacement with
+/// the same name and address is a different member.
+package struct EtcdMembership: Sendable, Equatable {
+    package var clusterID: String
+    package var memberID: String
+    package var peerURL: String
+    /// Set once a quorum has confirmed the removal, so that it also holds while no other node is reachable.
+    package var isRemoved = false
+
+    package init(clusterID: String, memberID: String, peerURL: String) {
+        (self.clusterID, self.memberID, self.peerURL) = (clusterID, memberID, peerURL)
+    }
+
+    package static func path(scope: String) -> String { "/var/lib/patroni/\(scope).membership.json" }
+
+    /// Nil on a node that has no etcd member of its own. Blocking.
+    package static func read(_ path: String) -> EtcdMembership? {
+        guard let json = try? JSON.parse(try FileReading.bytes(path)), let clusterID = json["cluster_id"]?.string,
+            let memberID = json["member_id"]?.string, let peerURL = json["peer_url"]?.string
+        else { return nil }
+        var membership = EtcdMembership(clusterID: clusterID, memberID: memberID, peerURL: peerURL)
+        membership.isRemoved = json["removed"] == true
+        return membership
+    }
+
+    package var json: JSON {
+        [
+            "cluster_id": .string(clusterID), "member_id": .string(memberID), "peer_url": .string(peerURL),
+            "removed": .bool(isRemoved),
+        ]
+    }
+
+    /// The body of a linearizable `kv/range`. etcd 3.4 serves `cluster/member/list` from local state, which is known to be
+    /// current only after such a read on the same server.
+    package static let readBarrier: JSONObject = ["key": "AA==", "count_only": true]
+
+    /// Whether a response to `cluster/member/list` proves that this node is no longer a member. A snapshot restore assigns new
+    /// IDs, so in another etcd cluster the peer URL identifies the node.
+    package func isAbsent(from response: JSON) -> Bool {
+        guard let members = response["members"]?.array, !members.isEmpty else { return false }
+        if response["header"]?["cluster_id"]?.string == clusterID {
+            return !members.contains { $0["ID"]?.string == memberID }
+        }
+        return !members.contains { $0["peerURLs"]?.array?.contains(.string(peerURL)) == true }
+    }
+
+    package static let removalMessage = "this node was removed from the cluster"
+    package static let removalHint =
+        "To add it again, run \"patroni leave\", move the data directory away, and run \"patroni join\"."
+}
