@@ -35,6 +35,8 @@ struct Preflight: Sendable {
         findings += [await controlDataFinding()].compactMap { $0 }
         findings += await offPool { [configurationDirectoryFinding].compactMap { $0 } + placeFindings }
         findings.append(await postgresPortFinding(server))
+        findings += [await connectionFinding(isRunning: server != nil)].compactMap { $0 }
+        findings += await ownershipFindings()
         findings.append(await restPortFinding())
         findings += await offPool { certificateFindings }
         findings.append(await offPool { guardFinding(search) })

@@ -63,12 +63,14 @@ struct PatroniProgram: Sendable {
         let listening = Task { await Self.obey(signals, agent) }
         let trimming = Task { await releaseMemory() }
         let certificates = Task { await warnOfCertificates(agent) }
+        let access = Task { await warnOfLockout(agent) }
         let accompanying = Task { await reports?.accompany(agent) }
         defer {
             accompanying.cancel()
             listening.cancel()
             trimming.cancel()
             certificates.cancel()
+            access.cancel()
         }
         guard try await agent.firstContact() else { return 0 }
         await agent.watchForLostData()
@@ -128,6 +130,19 @@ struct PatroniProgram: Sendable {
                 told = (problems, time.now)
             }
             await time.sleep(until: time.now + .seconds(3600))
+        }
+    }
+
+    /// Warns once for each configuration whose `pg_hba` rejects the agent's next connection.
+    private func warnOfLockout(_ agent: Agent) async {
+        var checked: PostgresSettings?
+        while !Task.isCancelled {
+            let postgres = await agent.local.postgres
+            if postgres != checked, let access = await AgentAccess(postgres), access.verdict == .denied {
+                log.warning("\(access.problem). Run \"patroni preflight\" for the rule to add")
+            }
+            checked = postgres
+            await time.sleep(until: time.now + .seconds(10))
         }
     }
 

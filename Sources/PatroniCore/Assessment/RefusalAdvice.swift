@@ -25,10 +25,11 @@ enum RefusalAdvice {
     /// For errors that might affect only the agent's role or database.
     static func forAgent(_ message: String) -> String {
         if message.contains("pg_hba.conf") {
-            return "Allow the agent's connection in postgresql.pg_hba (patronictl edit-config)."
+            return
+                "Allow the agent's connection in postgresql.pg_hba in the member's patroni.yml, and reload patroni. If that file has no pg_hba, use patronictl edit-config."
         }
         if message.contains("password") {
-            return "Correct the password in the agent's configuration, or pg_hba.conf by patronictl edit-config."
+            return "Correct the superuser password in the member's patroni.yml, and reload patroni."
         }
         return "Check the agent's superuser role, its database and their settings."
     }

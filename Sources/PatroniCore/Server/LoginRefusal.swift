@@ -26,7 +26,7 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
     package var advice: String {
         switch cause {
         case .access:
-            "let the agent in by postgresql.pg_hba (patronictl edit-config, or this member's file and a reload), which is written and loaded without a login"
+            "add a rule for the agent to postgresql.pg_hba in the local configuration file and reload patroni, or use patronictl edit-config if that file has no pg_hba"
         case .login:
             "set the password of postgresql.authentication.superuser in this member's file and reload patroni, or give the role that password and LOGIN"
         case .connections:

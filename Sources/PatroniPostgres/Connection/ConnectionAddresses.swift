@@ -27,6 +27,9 @@ extension PostgresSettings {
         return connection
     }
 
+    /// The connection of the HA loop, for checks that run outside the agent.
+    package var agentConnection: ConnectionString { localConnection(.patroni) }
+
     /// To the coordinator's list of nodes. Its transactions wait for workers that change over.
     func citusConnection(to database: String) -> ConnectionString {
         var connection = localConnection(.citus, statementTimeout: false)

@@ -1,0 +1,59 @@
+// A cluster that is registered with Debian's postgresql-common.
+
+import PatroniCore
+import PatroniPlatform
+import SystemPackage
+
+/// A cluster is registered if `/etc/postgresql/VERSION/NAME/postgresql.conf` exists. Purging `postgresql-VERSION` then deletes
+/// its data directory, whatever version the data have by then and whichever program runs the server.
+package struct DebianCluster: Sendable, Equatable {
+    package static let defaultRoot: FilePath = "/etc/postgresql"
+
+    package let version: String
+    package let name: String
+    package let configurationDirectory: FilePath
+    /// The names of the custom and extension parameters in its configuration.
+    package let customParameters: [String]
+
+    package var configurationFile: FilePath { configurationDirectory.appending("postgresql.conf") }
+
+    /// Debian's own library resolves the data directory, as it does for `pg_dropcluster`.
+    private static let script = """
+        my %settings = PgCommon::read_cluster_conf_file(@ARGV, 'postgresql.conf');
+        print join "\\0", PgCommon::cluster_data_directory(@ARGV, \\%settings) // '', sort grep /[.]/, keys %settings;
+        """
+
+    /// The clusters whose data directory is `dataDirectory` or contains it.
+    package static func owning(_ dataDirectory: String, root: FilePath = defaultRoot) async -> [DebianCluster] {
+        var found: [DebianCluster] = []
+        for (version, name) in await offPool({ registered(in: root) }) {
+            let result = try? await PostgresPrograms(binDirectory: "").run(
+                "perl", ["-MPgCommon", "-e", script, "--", version, name],
+                environment: ["PG_CLUSTER_CONF_ROOT": root.string], by: SystemTime().now + .seconds(30))
+            let fields = (result?.isSuccess == true ? result?.output ?? "" : "")
+                .split(separator: "\0", omittingEmptySubsequences: false).map(String.init)
+            let data = fields.first.flatMap { $0.isEmpty ? nil : $0 } ?? "/var/lib/postgresql/\(version)/\(name)"
+            guard await offPool({ resolved(dataDirectory).starts(with: resolved(data)) }) else { continue }
+            found.append(
+                DebianCluster(
+                    version: version, name: name, configurationDirectory: root.appending(version).appending(name),
+                    customParameters: Array(fields.dropFirst())))
+        }
+        return found
+    }
+
+    private static func resolved(_ path: String) -> FilePath {
+        FilePath(FileReading.placeOf(path)).lexicallyNormalized()
+    }
+
+    private static func registered(in root: FilePath) -> [(version: String, name: String)] {
+        func names(_ directory: FilePath) -> [String] {
+            ((try? FileReading.names(in: directory.string)) ?? []).sorted()
+        }
+        return names(root).flatMap { version in
+            names(root.appending(version)).filter { name in
+                names(root.appending(version).appending(name)).contains("postgresql.conf")
+            }.map { (version, $0) }
+        }
+    }
+}
