@@ -106,6 +106,17 @@ class Machine:
     def add_address(self, address):
         call('ip', '-n', self.network, 'address', 'add', f'{address}/24', 'dev', 'eth0')
 
+    @contextlib.contextmanager
+    def firewall(self, rule):
+        """Applies an nftables rule to the packets that reach this machine, in its own network namespace."""
+        nft = ('ip', 'netns', 'exec', self.network, 'nft')
+        call(*nft, f'add table inet test; add chain inet test input {{ type filter hook input priority 0; }};'
+                   f' add rule inet test input {rule}')
+        try:
+            yield
+        finally:
+            call(*nft, 'delete table inet test')
+
     def die(self):
         """Its address falls silent, as that of a machine without power does."""
         if self.process is None:
@@ -204,6 +215,8 @@ class Site:
         package, self.runtime = self.options.package, ''
         if self.options.next_etcd:
             shutil.copy(self.options.next_etcd, self.shared / 'etcd')
+        if self.options.earlier:
+            shutil.copy(self.options.earlier, self.shared / 'patroni-earlier')
         if package:
             shutil.copy(package, self.shared / 'patroni-swift.deb')
             return

@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
+import PatroniPostgres
 
 struct InitCommand: MachineCommand {
     static let configuration = CommandConfiguration(
@@ -57,22 +58,48 @@ struct InitCommand: MachineCommand {
             var setup: Setup
             let known = try MachineRecord.read(host.layout)
             if let known {
+                try await NodeMembership(host: host, machine: known).requireMember()
                 let isSame = known.role == .founder && known.scope == cluster && known.runsEtcd == (store == nil)
                 try options.check(against: known, isSameCommand: isSame && known.plan?.adopts ?? adopt == adopt)
                 setup = Setup(host: host, machine: known)
             } else {
-                let machine = try await plan(host, store)
-                host.say(Setup.announcement(machine, host.layout))
+                let (machine, changes) = try await plan(host, store)
+                host.say(Setup.announcement(machine, host.layout) + changes.map { "\n  - \($0)" }.joined())
                 try await host.confirm(unless: yes)
                 setup = Setup(host: host, machine: machine)
             }
             let machine = try await setup.run()
-            host.say("The superuser's password stands in \(host.layout.memberFile). On each further machine:\n")
+            host.say("To add a node, run this command on it:\n")
             let entry = try await TokenCommand.open(host, reusing: TokenFile(host: host).valid.last)
             host.say(
-                "    \(TokenCommand.joinCommand(machine, entry.token))\n\nThe token is good until \(TokenCommand.words(entry.ends))."
+                "    \(TokenCommand.joinCommand(machine, entry.token))\n\nThe token is valid until \(TokenCommand.words(entry.ends))."
             )
+            host.say(Self.connectionHelp(try LocalMember(host).settings, host.layout))
         }
+    }
+
+    static func connectionHelp(_ settings: JSONObject, _ layout: Layout) -> String {
+        let postgres = settings["postgresql"]
+        let (address, port) =
+            Endpoint.split(postgres?["connect_address"]?.string ?? "", defaultPort: 5432) ?? ("", 5432)
+        let user = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
+        // An adopted server can have a certificate from another CA.
+        let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberIdentity)
+        let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.authority)" : "sslmode=require"
+        return """
+
+            To connect on this node, and to show the cluster's status:
+
+                runuser -u postgres -- psql -p \(port)
+                patronictl list
+
+            To connect from another host\(usesClusterCA ? ", with a copy of the CA certificate" : ""):
+
+                psql "host=\(address) port=\(port) user=\(user) dbname=postgres \(tls) target_session_attrs=read-write"
+
+            The password is postgresql.authentication.superuser.password in \(layout.memberFile).
+            List every database node in host=, separated by commas, so that clients find the primary after a failover.
+            """
     }
 
     /// The section of a store that is there; nil: the cluster gets its own etcd.
@@ -101,7 +128,9 @@ struct InitCommand: MachineCommand {
         return tree
     }
 
-    private func plan(_ host: Host, _ store: JSONObject?) async throws(MachineFailure) -> MachineRecord {
+    private func plan(_ host: Host, _ store: JSONObject?) async throws(MachineFailure) -> (
+        MachineRecord, changes: [String]
+    ) {
         try Inspection.require(["openssl": "openssl"])
         var machine = MachineRecord(
             scope: cluster, name: try options.memberName(),
@@ -118,6 +147,8 @@ struct InitCommand: MachineCommand {
             database.dataDirectory = found.dataDirectory
             let debian = try await ResidentServer.debian(on: port, host)
             plan.resident = debian?.isRunning == true ? debian : .other(in: found.dataDirectory)
+            try plan.resident?.requireEmptyEnvironment()
+            plan.supersededFiles = found.supersededFiles
         }
         database.programs = try await inspection.programs(version: nil, given: adoption?.programs ?? options.binDir)
         if let locale,
@@ -133,10 +164,15 @@ struct InitCommand: MachineCommand {
         adoption?.apply(to: &plan.settings)
         PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
         plan.settings.set(.bool(synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
+        var changes = try adoption?.settings.verify(against: plan.settings) ?? []
+        for cluster in await DebianRegistry(host: host).clusters(owning: database.dataDirectory) {
+            changes.append(
+                "unregister Debian's cluster \(cluster.version)/\(cluster.name), so that apt cannot delete the data")
+        }
         try await inspection.check(machine, &plan)
         if let store { try await check(store, host) }
         machine.stage = .settingUp(plan)
-        return machine
+        return (machine, changes)
     }
 
     /// A store that is there has to answer the agent, and know no cluster of this name.

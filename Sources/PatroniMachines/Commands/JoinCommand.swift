@@ -49,6 +49,7 @@ struct JoinCommand: MachineCommand {
                 let text = known.plan?.files[SetupPlan.authority] ?? (try? OwnedFile.read(host.layout.authority)) ?? ""
                 let hash = try? await CertificateAuthority.first(in: text, host.tools).hash
                 let isSame = known.role == (witness ? .witness : .server) && hash == token.authorityHash
+                try await NodeMembership(host: host, machine: known).requireMember()
                 try options.check(against: known, isSameCommand: isSame)
                 setup = Setup(host: host, machine: known)
             } else {
@@ -99,6 +100,13 @@ struct JoinCommand: MachineCommand {
                 .joining(invitation, database)
         }
         try await inspection.check(new, &plan)
+        if new.runsEtcd { try await EtcdJoinCheck(host: host).run(survey, address: address) }
+        for section in ["postgresql", "restapi"] {
+            guard let text = invitation.settings[section]?["connect_address"]?.string,
+                let (peer, port) = Endpoint.split(text, defaultPort: 0), await !Inspection.isTaken(port, at: peer)
+            else { continue }
+            host.say("WARNING: could not connect to \(text) (\(section)). Open that port between all database nodes.")
+        }
         new.stage = .settingUp(plan)
         return new
     }

@@ -23,12 +23,15 @@ struct LeaveCommand: MachineCommand {
                 return host.say("This machine belongs to no cluster that patroni init has made: nothing to do.")
             }
             var departure = Departure(host: host, machine: machine)
-            if !force { try await departure.check() }
+            // A replacement might have this node's name and address by now, so a removed node must not contact the cluster.
+            let isRemoved = await NodeMembership(host: host, machine: machine).isRemoved()
+            if !force, !isRemoved { try await departure.check() }
             host.say(
                 "\(machine.name) leaves \(machine.scope): its services stop, and its certificates and its copy of etcd "
-                    + "are deleted." + (force ? " Other machines count on it until patroni remove is run there." : ""))
+                    + "are deleted."
+                    + (force && !isRemoved ? " Other machines count on it until patroni remove is run there." : ""))
             try await host.confirm(unless: yes)
-            try await departure.run(alone: force)
+            try await departure.run(alone: force || isRemoved)
         }
     }
 }
@@ -41,11 +44,18 @@ struct RemoveCommand: MachineCommand {
     @Argument(help: "Their names or addresses.")
     var machines: [String]
 
-    @Flag(help: "Where etcd has lost its majority: go on with this machine alone.")
+    @Flag(help: "Recover from loss of etcd quorum by making this node the only etcd member and the leader.")
     var force = false
 
-    @Flag(name: .shortAndLong, help: "Don't ask.")
+    @Flag(help: "With --force, continue even if this node might lack committed transactions.")
+    var acceptDataLoss = false
+
+    @Flag(name: .shortAndLong, help: "Do not prompt for confirmation. This does not imply --accept-data-loss.")
     var yes = false
+
+    func validate() throws {
+        if acceptDataLoss, !force { throw ValidationError("--accept-data-loss requires --force") }
+    }
 
     func carryOut() async throws(MachineFailure) {
         try await Host.changing { host throws(MachineFailure) in
@@ -57,23 +67,24 @@ struct RemoveCommand: MachineCommand {
             if machines.contains(machine.name) || machines.contains(machine.address) {
                 throw MachineFailure("\(machine.name) is this machine: patroni leave takes it out")
             }
+            try await NodeMembership(host: host, machine: machine).requireMember()
             let admin = try EtcdAdmin(host, machine)
             let removal = Removal(host: host, machine: machine, admin: admin, names: machines)
             let survey: EtcdSurvey?
             do throws(MachineFailure) { survey = try await admin.survey() } catch {
                 guard force else {
                     throw MachineFailure(
-                        "\(error). If all other machines are gone for good, --force goes on without them")
+                        "\(error)\nHINT: If all other nodes are permanently lost, use --force.")
                 }
                 survey = nil
             }
-            guard let survey, survey.hasMajority || !force else {
-                try await removal.checkAlone(survey)
-                host.say(
-                    "etcd will go on with \(machine.name) alone. The other machines must never start again as they are: "
-                        + "they could elect a second primary.")
-                try await host.confirm(unless: yes)
-                return try await removal.goOnAlone()
+            // A forced removal that was interrupted, or that could not promote this node, is completed by repeating it.
+            var isUnfinished = force && survey?.members.map(\.address) == [machine.address]
+            if isUnfinished {
+                isUnfinished = (try? await LocalMember(host).cluster())?.leaderName?.text != machine.name
+            }
+            guard let survey, survey.hasMajority || !force, !isUnfinished else {
+                return try await removal.continueAlone(survey, acceptsDataLoss: acceptDataLoss, skipsPrompt: yes)
             }
             let members = try await removal.find(in: survey)
             if members.isEmpty { return host.say("Nothing to do: etcd has no such member any more.") }

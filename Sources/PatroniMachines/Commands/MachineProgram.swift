@@ -12,7 +12,7 @@ package struct MachineProgram: Sendable {
 
     enum Word: String, Sendable, CaseIterable {
         case initialize = "init"
-        case join, leave, remove, token, etcd, care, door
+        case join, leave, remove, token, unregister, etcd, care, door
 
         var command: any MachineCommand.Type {
             switch self {
@@ -21,6 +21,7 @@ package struct MachineProgram: Sendable {
             case .leave: LeaveCommand.self
             case .remove: RemoveCommand.self
             case .token: TokenCommand.self
+            case .unregister: UnregisterCommand.self
             case .etcd: EtcdCommand.self
             case .care: CareCommand.self
             case .door: DoorCommand.self

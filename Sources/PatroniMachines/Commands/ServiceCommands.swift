@@ -11,8 +11,17 @@ struct CareCommand: MachineCommand {
     func carryOut() async throws(MachineFailure) {
         try Host.requireRoot()
         let host = Host()
-        var care = MaintenanceDaemon(host, try MachineRecord.require(host.layout))
-        await care.run()
+        let machine = try MachineRecord.require(host.layout)
+        // The service exits when the node turns out to be removed.
+        await withTaskGroup { group in
+            group.addTask {
+                var care = MaintenanceDaemon(host, machine)
+                await care.run()
+            }
+            if machine.runsEtcd { group.addTask { await NodeMembership(host: host, machine: machine).watch() } }
+            await group.next()
+            group.cancelAll()
+        }
     }
 }
 

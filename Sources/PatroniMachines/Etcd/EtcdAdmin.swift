@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniCore
+import PatroniDCS
 import PatroniHTTP
 import PatroniPlatform
 
@@ -44,20 +45,46 @@ struct EtcdAdmin: Sendable {
         return json
     }
 
-    func survey() async throws(MachineFailure) -> EtcdSurvey {
-        var failure = MachineFailure("no member of etcd is known")
+    /// `excluded`: the URL of a member that is not expected to be running.
+    func survey(excluding excluded: String? = nil) async throws(MachineFailure) -> EtcdSurvey {
+        var failures: [String] = []
         var doubtful: EtcdSurvey?
-        for seed in seeds {
+        for seed in seeds where seed != excluded {
             do throws(MachineFailure) {
                 let rows = try await call(seed, "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
                 let survey = EtcdSurvey(members: await withStatus(rows.map(EtcdSurvey.Member.init)))
                 // A member that is cut off may have an old list.
                 if survey.hasMajority { return survey }
                 doubtful = doubtful ?? survey
-            } catch { if seed == seeds.first { failure = error } }
+            } catch { failures.append("\(error)") }
         }
-        guard let doubtful else { throw failure }
+        guard let doubtful else {
+            throw MachineFailure(
+                "could not reach any etcd member, so they are down or port \(host.layout.ports.etcdClients) is blocked "
+                    + "(\(failures.joined(separator: "; ")))")
+        }
         return doubtful
+    }
+
+    /// The responses to `cluster/member/list` of those servers that have just confirmed their state with a quorum.
+    func currentMemberLists() async -> [JSON] {
+        await withTaskGroup(of: JSON?.self) { group in
+            for seed in seeds {
+                group.addTask {
+                    guard (try? await call(seed, "kv/range", EtcdMembership.readBarrier, within: .seconds(3))) != nil
+                    else { return nil }
+                    return try? await call(seed, "cluster/member/list", within: .seconds(3))
+                }
+            }
+            return await group.reduce(into: []) { if let list = $1 { $0.append(list) } }
+        }
+    }
+
+    /// Whether the etcd process at `url` has had a leader at any time since it started.
+    func hasSeenLeader(_ url: String) async -> Bool {
+        let metrics = try? await http.send(HTTPRequest(.get, url + "/metrics"), by: host.time.now + .seconds(5))
+        let line = metrics?.text.split(separator: "\n").first { $0.hasPrefix("etcd_server_leader_changes_seen_total ") }
+        return line?.split(separator: " ").last.flatMap { Double($0) } ?? 0 > 0
     }
 
     private func withStatus(_ members: [EtcdSurvey.Member]) async -> [EtcdSurvey.Member] {
@@ -90,13 +117,25 @@ struct EtcdAdmin: Sendable {
     /// A learner does not count towards the majority, so a machine that fails to start costs the cluster nothing. Returns the
     /// members with the new one.
     func addLearner(_ name: String, at address: String, hasData: Bool) async throws(MachineFailure) -> EtcdSurvey {
-        var hasSnapshot = false
+        var (hasSnapshot, isChecked) = (false, false)
+        let own = host.layout.clientURL(address)
         // etcd wants its voters connected for five seconds, and takes one learner at a time.
         return try await eventually(within: .seconds(90)) { () throws(MachineFailure) in
-            let before = try await survey()
-            if let obstacle = before.obstacle(toAdding: name, at: address, hasData: hasData) {
-                throw MachineFailure(obstacle)
-            }
+            let before: EtcdSurvey
+            do throws(MachineFailure) {
+                before = try await eventually(within: .seconds(10)) { () throws(MachineFailure) in
+                    let survey = try await survey(excluding: own)
+                    if let conflict = survey.conflict(withName: name, at: address, hasData: hasData) {
+                        throw MachineFailure(conflict, isFinal: true)
+                    }
+                    if let obstacle = survey.obstacle(toAdding: name, at: address, hasData: hasData) {
+                        throw MachineFailure(obstacle)
+                    }
+                    return survey
+                }
+            } catch { throw MachineFailure(error.description, isFinal: true) }
+            if !isChecked { try await EtcdJoinCheck(host: host).run(before, address: address) }
+            isChecked = true
             if before.member(at: address) != nil { return before }
             if let other = before.members.first(where: \.isLearner) {
                 throw MachineFailure(
@@ -115,11 +154,15 @@ struct EtcdAdmin: Sendable {
     func promote(_ address: String) async throws(MachineFailure) -> EtcdSurvey {
         try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
             let now = try await survey()
-            guard let member = now.member(at: address), member.isWell else {
+            guard let member = now.member(at: address) else {
+                throw MachineFailure("etcd has no member at \(address)\nHINT: Repeat this command.")
+            }
+            guard member.isWell else {
+                let state =
+                    member.status == nil ? "is not responding at \(host.layout.clientURL(address))" : "has no leader"
                 throw MachineFailure(
-                    "this machine's etcd does not reach the others: journalctl -u patroni-etcd tells why. All machines "
-                        + "need ports \(host.layout.ports.etcdClients) and \(host.layout.ports.etcdPeers) of each other"
-                )
+                    "etcd on this node \(state)\nHINT: See \"journalctl -u patroni-etcd\". The other nodes must be able "
+                        + "to connect to port \(host.layout.ports.etcdPeers) on this node.")
             }
             guard member.isLearner else { return now }
             try await call(try voter(in: now), "cluster/member/promote", ["ID": .string(member.id)])

@@ -70,20 +70,26 @@ struct EtcdSurvey: Sendable, Equatable {
         Endpoint.split(String(url.trimmingPrefix("https://")), defaultPort: 0)?.host
     }
 
-    /// Why a machine of this name and address can't be added. `hasData`: it has been this member before.
-    func obstacle(toAdding name: String, at address: String, hasData: Bool) -> String? {
+    /// Why another member already has this name or address. `hasData`: the node has been that member before.
+    func conflict(withName name: String, at address: String, hasData: Bool) -> String? {
         if let twin = members.first(where: { $0.name == name && $0.address != address }) {
-            return "etcd has a member \(name) at \(twin.address). Choose another --name; if that machine is gone for "
-                + "good, run patroni remove \(name) on another one first"
+            return
+                "the name \"\(name)\" is already used by the node at \(twin.address)\nHINT: Choose another --name (run "
+                + "\"patroni leave\" first if a join has begun on this node). If that node is permanently lost, run "
+                + "\"patroni remove \(name)\" on a remaining node."
         }
-        if let known = member(at: address) {
-            if known.name.isEmpty || hasData { return nil }
-            return "etcd has a member \(known.name) at \(address), whose data are not on this machine. If this one "
-                + "replaces it, run patroni remove \(known.name) on another one first"
-        }
-        if silent.isEmpty { return nil }
-        return "etcd takes no new member while it misses \(silent.listed("and")). Bring that machine back; if it is "
-            + "gone for good, run patroni remove \(silent.joined(separator: " ")) on another one first"
+        guard let known = member(at: address), !known.name.isEmpty, !hasData else { return nil }
+        return "etcd has a member \"\(known.name)\" at \(address), but its data are not on this node\n"
+            + "HINT: If this node replaces it, run \"patroni remove \(known.name)\" on a remaining node first."
+    }
+
+    /// Why a node with this name and address cannot be added.
+    func obstacle(toAdding name: String, at address: String, hasData: Bool) -> String? {
+        if let conflict = conflict(withName: name, at: address, hasData: hasData) { return conflict }
+        if silent.isEmpty || member(at: address) != nil { return nil }
+        return "could not add an etcd member: \(silent.listed("and")) did not respond\nHINT: Check patroni-etcd there, "
+            + "and that its client port is open. If a node is permanently lost, run "
+            + "\"patroni remove \(silent.joined(separator: " "))\" on a remaining node."
     }
 
     /// Why the rest could not go on without this member.

@@ -3,6 +3,7 @@
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
+import SystemPackage
 
 struct Adoption: Sendable {
     /// Roles of the agent's own, so that no password which is in use changes.
@@ -13,8 +14,11 @@ struct Adoption: Sendable {
     let draft: JSON
     /// The server's replication slots. The agent drops slots that it is not told of, and with them their readers' place.
     let slots: [String]
+    let settings: AdoptedSettings
 
-    init(draft: JSON, slots: [String] = []) { (self.draft, self.slots) = (draft, slots) }
+    init(draft: JSON, slots: [String] = [], settings: AdoptedSettings = AdoptedSettings(facts: .null)) {
+        (self.draft, self.slots, self.settings) = (draft, slots, settings)
+    }
 
     init(_ sql: LocalSQL) async throws(MachineFailure) {
         let roles = "'\(Self.superuser)', '\(Self.replicator)'"
@@ -36,6 +40,22 @@ struct Adoption: Sendable {
         slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
         draft = try MachineFailure.catching { try YAML.parse(text) }
+        // The output of a program is limited in size, and this section comes last.
+        guard draft["tags"] != nil else {
+            throw MachineFailure("cannot adopt the server: its configuration is too large")
+        }
+        let explicit = try await sql.run(AdoptedSettings.query)
+        settings = AdoptedSettings(facts: try MachineFailure.catching { try JSON.parse(explicit) })
+    }
+
+    /// The files in the data directory that the new configuration supersedes, with their contents. If they stayed, they would
+    /// override it or reach replicas with paths of this node.
+    var supersededFiles: [String: String] {
+        var files: [String: String] = [:]
+        for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
+            files[name] = try? FileReading.text(FilePath(dataDirectory).appending(name).string)
+        }
+        return files
     }
 
     var dataDirectory: String { draft["postgresql"]?["data_dir"]?.string ?? "" }
@@ -48,9 +68,12 @@ struct Adoption: Sendable {
         // A server that encrypts keeps the certificate that its clients know.
         let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
         if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
-        for (name, value) in shared.pairs where MemberSettings.isOfOneMachine(name) {
+        // Custom parameters belong to the application, whatever they are called.
+        for (name, value) in shared.pairs where MemberSettings.isOfOneMachine(name) && !name.contains(".") {
             shared[name] = .none
-            if name != "external_pid_file", keepsCertificate || !name.hasPrefix("ssl") { local[name] = value }
+            // Only Debian's service creates and uses these paths.
+            if ["external_pid_file", "stats_temp_directory"].contains(name) { continue }
+            if keepsCertificate || !name.hasPrefix("ssl") { local[name] = value }
         }
         // Without it pg_rewind can't bring a former primary back.
         shared["wal_log_hints"] = "on"

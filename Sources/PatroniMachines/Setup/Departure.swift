@@ -59,7 +59,7 @@ struct Departure {
         try OwnedFile.remove(
             layout.etcdData, layout.etcdConfiguration, layout.storeFile, layout.certificates, layout.authorityKey,
             layout.tokens, EtcdReport.path(scope: machine.scope), EtcdReport.metricsPath(scope: machine.scope),
-            layout.record)
+            NodeMembership(host: host, machine: machine).path, layout.record)
         host.say(
             "\(machine.name) has left \(machine.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))
     }

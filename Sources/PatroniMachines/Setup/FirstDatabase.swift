@@ -2,6 +2,7 @@
 
 import PatroniCore
 import PatroniPlatform
+import SystemPackage
 
 /// The agent then finds a whole database, and takes it over as it does any other.
 struct FirstDatabase: Sendable {
@@ -35,11 +36,20 @@ struct FirstDatabase: Sendable {
         }
     }
 
-    /// Debian keeps these files elsewhere, where they name this machine's paths and would not reach a standby. The member's
-    /// configuration holds all that they said.
+    /// The member's configuration contains everything that these files set. A file that was modified since the plan was made
+    /// remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
     func addMissingFiles() async throws(MachineFailure) {
-        let files = ["postgresql.conf", "pg_hba.conf", "pg_ident.conf"].map { "\(data)/\($0)" }
-        try await host.asPostgres.run(["touch", "-a", "--"] + files)
+        for (name, planned) in plan.supersededFiles where !planned.isEmpty {
+            let file = FilePath(data).appending(name).string
+            guard let text = try? FileReading.text(file), !text.isEmpty else { continue }
+            if text == planned {
+                try await DebianRegistry.setAside(file, host.asPostgres)
+            } else {
+                host.say("WARNING: \"\(file)\" was modified during the adoption, and remains in effect")
+            }
+        }
+        let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]
+        try await host.asPostgres.run(["touch", "-a", "--"] + files.map { FilePath(data).appending($0).string })
     }
 
     /// One statement a line, as single-user mode wants it. Names and passwords are this program's own, and hold no quotes.

@@ -89,6 +89,12 @@ struct LocalMember: Sendable {
         }
     }
 
+    /// A page of this node's own REST API.
+    func page(_ path: String) async -> JSON? {
+        guard let own = configuration.ownMember else { return nil }
+        return await page(path, of: own)
+    }
+
     private func page(_ path: String, of member: Member) async -> JSON? {
         await client.page(path, of: member, by: time.now + .seconds(3))
     }

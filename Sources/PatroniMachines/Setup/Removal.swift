@@ -1,5 +1,6 @@
 // `patroni remove`: takes machines that are gone for good out of etcd, from one that is still there.
 
+import PatroniConfiguration
 import PatroniCore
 
 struct Removal: Sendable {
@@ -36,7 +37,7 @@ struct Removal: Sendable {
     // MARK: without a majority
 
     /// All other voters have to be silent: two of them that still reach each other would go on as a second cluster.
-    func checkAlone(_ survey: EtcdSurvey?) async throws(MachineFailure) {
+    private func checkAlone(_ survey: EtcdSurvey?) async throws(MachineFailure) {
         let known = StoreFile(layout: layout).urls.compactMap(EtcdSurvey.host(of:))
         for address in survey?.members.map(\.address) ?? known where address != machine.address {
             let label = survey?.member(at: address)?.label ?? address
@@ -50,17 +51,39 @@ struct Removal: Sendable {
         }
     }
 
-    /// etcd starts once as the only member of its cluster, with all that it has stored.
-    func goOnAlone() async throws(MachineFailure) {
-        try await host.services.stop(Services.etcd)
-        try await EtcdSnapshots(host: host).copyOwn(before: "forced-removal")
-        try OwnedFile.folder(layout.etcdRuntime, for: .owner)
-        try OwnedFile.write(layout.etcdOnce, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
-        defer { try? OwnedFile.remove(layout.etcdOnce) }
-        try await host.services.restart(Services.etcd)
-        let survey = try await admin.promote(machine.address)
-        for name in names { try await admin.note(name, hasDeparted: true, try admin.voter(in: survey)) }
-        host.say("etcd goes on with \(machine.name) alone; a leader is elected within a minute")
+    /// The caller has established that etcd has no quorum, or that this node is its only member already.
+    func continueAlone(_ survey: EtcdSurvey?, acceptsDataLoss: Bool, skipsPrompt: Bool) async throws(MachineFailure) {
+        try await checkAlone(survey)
+        let recovery = QuorumRecovery(host: host, machine: machine, admin: admin)
+        var state = try await recovery.inspect()
+        host.say(
+            "etcd will continue with \(machine.name) as its only member, and the cluster with the data of that node.\n"
+                + "WARNING: \(state.risk.warning(for: machine.name))\n"
+                + "WARNING: Make sure that the other nodes are shut down. Otherwise they can cause split-brain.")
+        guard acceptsDataLoss || !state.risk.requiresConsent else {
+            throw MachineFailure(
+                "committed transactions might be lost, so nothing was changed\nHINT: Restore another node if you can. "
+                    + "To continue with the data of \(machine.name), add --accept-data-loss.")
+        }
+        try await host.confirm(unless: skipsPrompt)
+        if survey?.hasMajority != true { try await recovery.restartEtcdAlone() }
+        for name in names { try await admin.note(name, hasDeparted: true, layout.clientURL(machine.address)) }
+        host.say("etcd is running with \(machine.name) as its only member")
+        state = try await recovery.inspect()
+        if let obstacle = recovery.promotionObstacle(state) {
+            return host.say("WARNING: \(machine.name) is not promoted because \(obstacle), then repeat this command.")
+        }
+        try await recovery.requestPromotion(state)
+        guard try await LocalMember(host).page("patroni") != nil else {
+            return host.say(
+                "WARNING: The agent is not responding. The cluster has no leader until the service patroni runs.")
+        }
+        host.say("waiting for \(machine.name) to become the leader")
+        try await recovery.waitForPromotion(state)
+        let isStrict = state.configuration.cluster.isSynchronous && state.configuration.cluster.isSynchronousModeStrict
+        host.say(
+            "\(machine.name) is the leader."
+                + (isStrict ? " Commits block until a second node joins, because synchronous_mode_strict is on." : ""))
     }
 
     private func requireSilence(of address: String, _ label: String, advice: String = "patroni leave")

@@ -3,6 +3,7 @@
 import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
+import SystemPackage
 
 struct ResidentServer: Sendable, Equatable {
     var dataDirectory: String
@@ -48,6 +49,18 @@ struct ResidentServer: Sendable, Equatable {
     }
 
     var isRunning: Bool { ServerPrograms.folder(ofServerIn: dataDirectory) != nil }
+
+    /// Debian's service passes these variables to the server, for example as credentials for `archive_command`.
+    func requireEmptyEnvironment() throws(MachineFailure) {
+        guard let startFile else { return }
+        let file = FilePath(startFile).removingLastComponent().appending("environment").string
+        let lines = ((try? FileReading.text(file)) ?? "").split(whereSeparator: \.isNewline)
+        guard lines.contains(where: { $0.prefix { $0 != "#" }.contains("=") }) else { return }
+        throw MachineFailure(
+            "cannot adopt the server: \"\(file)\" sets environment variables\n"
+                + "HINT: Move them to /etc/patroni_env.conf as NAME=VALUE, and copy that file to every node that joins."
+        )
+    }
 
     /// Stops it in good order, and keeps it from starting with the machine.
     func retire(_ host: Host) async throws(MachineFailure) {

@@ -45,6 +45,10 @@ struct Setup {
         }
         if machine.runsEtcd { try await host.services.switchOn(Services.etcd) }
         if machine.role != .witness {
+            let postgres = try LocalMember(host).settings["postgresql"]
+            if let data = postgres?["data_dir"]?.string, postgres?["config_dir"] == nil {
+                try await DebianRegistry(host: host).unregister(data)
+            }
             try await host.services.switchOn(Services.agent)
             host.say("\(machine.name) \(try await LocalMember(host).waitUntilInService(say: host.say))")
         }
@@ -132,6 +136,11 @@ struct Setup {
             try await admin.note(machine.name, hasDeparted: false, try admin.voter(in: survey))
         }
         try StoreFile(layout: layout).follow(survey)
+        try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
+            guard try await NodeMembership(host: host, machine: machine).record(admin) else {
+                throw MachineFailure("etcd on this node has no leader\nHINT: See \"journalctl -u patroni-etcd\".")
+            }
+        }
         host.say("etcd runs on \(survey.voters.map(\.label).listed("and"))")
     }
 }

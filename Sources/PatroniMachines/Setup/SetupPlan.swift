@@ -19,6 +19,8 @@ struct SetupPlan: Sendable, Equatable {
     var resident: ResidentServer?
     /// The resident server's data become the cluster's.
     var adopts = false
+    /// The configuration files in the adopted data directory, by name, as they were when `settings` were taken from them.
+    var supersededFiles: [String: String] = [:]
     /// Debian's package has started an etcd that holds no keys.
     var endsIdleEtcd = false
     var next = Step.certificates
@@ -33,6 +35,7 @@ struct SetupPlan: Sendable, Equatable {
         etcdURLs = json["etcd"].words
         resident = ResidentServer(json["resident"])
         adopts = json["adopts"] == true
+        supersededFiles = json["superseded_files"].texts
         endsIdleEtcd = json["ends_idle_etcd"] == true
     }
 
@@ -40,7 +43,7 @@ struct SetupPlan: Sendable, Equatable {
         [
             "next": .string(next.rawValue), "settings": .object(settings), "files": JSON(texts: files),
             "etcd": JSON(words: etcdURLs), "resident": resident?.json ?? .null, "adopts": .bool(adopts),
-            "ends_idle_etcd": .bool(endsIdleEtcd),
+            "ends_idle_etcd": .bool(endsIdleEtcd), "superseded_files": JSON(texts: supersededFiles),
         ]
     }
 
