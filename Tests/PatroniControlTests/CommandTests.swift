@@ -90,11 +90,11 @@ struct Run {
         if code == 1 { #expect(run.complaints.hasPrefix("Error: ")) }
     }
 
-    @Test func `version begins as Patroni's, and tells our own`() async {
+    @Test func `version prints nothing after the version number`() async {
         let terminal = ScriptedTerminal([])
         // Without any configuration.
         #expect(await ControlProgram.run(["version"], environment: [:], terminal: terminal) == 0)
-        #expect(terminal.output.hasPrefix("patronictl version 4.1.5 (patroni-swift 4.1.5"), "\(terminal.output)")
+        #expect(terminal.output == "patronictl version 4.1.5\n")
     }
 
     static let refusals: [([String], String)] = [
@@ -229,7 +229,7 @@ struct Run {
     @Test func `the version is told without any configuration (CTL-071)`() async {
         let terminal = ScriptedTerminal([])
         #expect(await ControlProgram.run(["version"], environment: ["HOME": "/nowhere"], terminal: terminal) == 0)
-        #expect(terminal.output.hasPrefix("patronictl version 4.1.5 (patroni-swift "))
+        #expect(terminal.output.hasPrefix("patronictl version "))
     }
 
     @Test func `without a store's section one line says which there are`() async {

@@ -111,7 +111,7 @@ package struct PatroniCommand: AsyncParsableCommand {
     /// Runs the command; a mistake in the arguments ends with status 2, as with Patroni (CFG-290).
     static func runOrExit() async {
         do {
-            var command = try parseAsRoot()
+            var command = try parseAsRoot(Self.ownArguments(after: 1))
             if var command = command as? any AsyncParsableCommand { try await command.run() } else { try command.run() }
         } catch {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
@@ -132,11 +132,17 @@ package struct PatroniCommand: AsyncParsableCommand {
         // As process 1 of a container the program has to reap processes and to pass signals on (HA-002).
         if Machine.processID == 1 { exit(withError: ExitCode(await FirstProcess().run())) }
         // Not subcommands: every other first word is the name of a configuration file, as in Patroni.
-        let arguments = CommandLine.arguments.dropFirst()
-        switch arguments.first {
-        case "replay": ReplayCommand.main(Array(arguments.dropFirst()))
-        case "preflight": await PreflightCommand.main(Array(arguments.dropFirst()))
+        switch CommandLine.arguments.dropFirst().first {
+        case "replay": ReplayCommand.main(ReplayCommand.ownArguments(after: 2))
+        case "preflight": await PreflightCommand.main(PreflightCommand.ownArguments(after: 2))
         default: await runOrExit()
         }
+    }
+}
+
+extension ParsableCommand {
+    /// The process's arguments after the first `count`, which name the command.
+    fileprivate static func ownArguments(after count: Int) -> [String] {
+        OptionNames.separatingEmptyValues(Array(CommandLine.arguments.dropFirst(count)), helpDump: _dumpHelp())
     }
 }

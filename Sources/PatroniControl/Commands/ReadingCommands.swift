@@ -81,7 +81,8 @@ struct VersionCommand: ControlCommand {
     @Argument var memberNames: [String] = []
     @OptionGroup var group: GroupOption
 
-    private var ownVersion: String { "patronictl version \(PatroniVersion.text) (\(ProgramVersion.own))" }
+    /// Percona's operator parses everything after "patronictl version " as a version number.
+    private var ownVersion: String { "patronictl version \(PatroniVersion.text)" }
     var answerAlone: String? { clusterName == nil ? ownVersion : nil }
 
     func execute(_ session: ControlSession) async throws(ControlError) {

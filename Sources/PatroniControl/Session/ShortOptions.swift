@@ -2,15 +2,19 @@
 // `-c/etc/patroni.yml`).
 
 import ArgumentParser
-import PatroniCore
+import PatroniPlatform
 
 /// Separates joined letters before ArgumentParser sees them: it would look for the program's own options among a command's
 /// letters, and find `-c` in `-rreplica`.
 enum ShortOptions {
     static func separated(_ arguments: [String]) -> [String] {
+        OptionNames.separatingEmptyValues(separatingLetters(arguments), helpDump: Patronictl._dumpHelp())
+    }
+
+    private static func separatingLetters(_ arguments: [String]) -> [String] {
         let isShared = arguments.contains { sharedLetters[$0] != nil }
         guard isShared || arguments.contains(where: isJoined) else { return arguments }
-        let valued = optionsWithValue()
+        let valued = OptionNames(helpDump: Patronictl._dumpHelp()).withValue
         return named(apart(arguments, valued), valued)
     }
 
@@ -66,23 +70,5 @@ enum ShortOptions {
             result.append(name)
         }
         return result
-    }
-
-    /// Options that take a value, read from the commands' declarations.
-    private static func optionsWithValue() -> Set<String> {
-        guard let program = (try? JSON.parse(Patronictl._dumpHelp()))?["command"] else { return [] }
-        return optionsWithValue(of: program)
-    }
-
-    private static func optionsWithValue(of command: JSON) -> Set<String> {
-        var found: Set<String> = []
-        for argument in command["arguments"]?.array ?? [] where argument["kind"]?.string == "option" {
-            for name in argument["names"]?.array ?? [] {
-                let word = name["name"]?.string ?? ""
-                found.insert(name["kind"]?.string == "short" ? "-\(word)" : "--\(word)")
-            }
-        }
-        for subcommand in command["subcommands"]?.array ?? [] { found.formUnion(optionsWithValue(of: subcommand)) }
-        return found
     }
 }
