@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(arguments: [
-        "{}", "service: {host: 10.0.0.1, port: 8008}", "x-common: &c {a: 1}",
+        "{}", "x-common: &c {a: 1}",
         "tags: {anything: goes, nofailover: false}", "watchdog: {mode: off}",
         "watchdog: {mode: auto, device: /dev/watchdog1, safety_margin: -1, driver: testing}",
         "postgresql: {parameters: {a.b: 1, wal_e: x}, create_replica_methods: [wal_e, basebackup], wal_e: {keep_data: 1}}",

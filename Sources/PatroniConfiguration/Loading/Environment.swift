@@ -13,7 +13,7 @@ struct EnvironmentReader {
 
     /// Empty variables count as not set. `file` may hold the other half of a login.
     init(_ environment: [String: String], beside file: JSONObject = [:]) {
-        variables = environment.filter { !$0.value.isEmpty }
+        variables = environment.filter { !$0.value.isEmpty && !ServiceVariable.matches(name: $0.key, value: $0.value) }
         readSchema()
         readOtherSections()
         for section in Self.sectionsWithLogin { readStoreLogin(section, beside: file) }

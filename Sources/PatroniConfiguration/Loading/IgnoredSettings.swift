@@ -7,10 +7,7 @@ package enum IgnoredSettings {
     /// In the member's own file and variables. `dynamic` is the store's half, which may refer to methods in the file.
     package static func inFile(_ tree: JSONObject, dynamic: JSONObject) -> [String] {
         let methods = methods(in: tree).union(Self.methods(in: dynamic))
-        // Kubernetes sets PATRONI_SERVICE_HOST and PATRONI_SERVICE_PORT for a Service called patroni (CFG-531).
-        var named = tree
-        named["service"] = nil
-        let strangers = Schema.localNames.strangers(in: named, methods: methods).map { stranger in
+        let strangers = Schema.localNames.strangers(in: tree, methods: methods).map { stranger in
             if stranger.path == "bootstrap.users" {
                 return
                     "bootstrap.users: it creates no user, as in Patroni since 4.0; bootstrap.post_bootstrap can do that"
