@@ -19,10 +19,12 @@ extension Preflight {
         let store: any ConfigurationStore
         do throws(StoreFailure) {
             store = try StoreFactory.make(configuration: local, isControl: true, time: time, logger: quiet)
-        } catch { return ([Finding("store", .bad, error.description)], "") }
+        } catch { return ([Finding("store", .bad, error.description)] + (await commandFindings(nil)), "") }
+        var found: Cluster?
         var findings: [Finding] = []
         do throws(StoreFailure) {
             let (times, cluster) = try await timings(store, by: deadline)
+            found = cluster
             findings.append(.good("store", "\(store.kind): \(Self.words(cluster))"))
             findings.append(Self.speedFinding(times, settings: configuration.cluster))
             findings.append(await systemFinding(cluster))
@@ -44,7 +46,19 @@ extension Preflight {
         case .difference(let difference): findings.append(Self.clockFinding(difference))
         case .sameMachine, .unknown: break
         }
-        return (findings, manifest)
+        return (findings + (await commandFindings(found)), manifest)
+    }
+
+    /// The dynamic configuration can specify commands. If the DCS has none or is unreachable, the local copy applies.
+    func commandFindings(_ cluster: Cluster?) async -> [Finding] {
+        var current = configuration
+        if let stored = cluster?.configuration { _ = try? current.adopt(stored) }
+        let isInitialized = cluster.map { $0.initialize != .absent } ?? false
+        return await offPool { [current] in
+            ConfiguredCommand.findings(
+                current.local, standby: current.cluster.standbyCluster,
+                isBootstrapped: isInitialized || FileReading.exists(postgres.dataDirectory + "/PG_VERSION"))
+        }
     }
 
     static func rightsFindings(_ rights: StoreProbe.Rights) -> (findings: [Finding], manifest: String) {
