@@ -17,10 +17,9 @@ package enum DetachedProcess {
         _ executable: String, _ arguments: [String], environment: [String: String], input: Int32? = nil,
         output: Int32? = nil, errorOutput: Int32? = nil
     ) throws(SpawnError) -> ProcessHandle {
-        let variables = environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
         var pid: Int32 = 0
         let code = withCStrings([executable] + arguments) { arguments in
-            withCStrings(variables) { variables in
+            withCStrings(assignments(environment)) { variables in
                 cplatform_spawn_detached(
                     executable, arguments, variables, input ?? -1, output ?? -1, errorOutput ?? -1, &pid)
             }
@@ -33,6 +32,22 @@ package enum DetachedProcess {
         // Keeps the handle until the child has ended, so that the child is always reaped.
         Task { await handle.waitForExit() }
         return handle
+    }
+
+    /// Starts `executable` (a path) as a child of process 1, or of the nearest subreaper. The handle has no exit status.
+    package static func startOrphan(
+        _ executable: String, _ arguments: [String], environment: [String: String]
+    ) throws(SpawnError) -> ProcessHandle {
+        var pid: Int32 = 0
+        let code = withCStrings([executable] + arguments) { arguments in
+            withCStrings(assignments(environment)) { cplatform_spawn_orphan(executable, arguments, $0, &pid) }
+        }
+        guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
+        return ProcessHandle(orphan: pid)
+    }
+
+    private static func assignments(_ environment: [String: String]) -> [String] {
+        environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
     }
 
     private static func withCStrings<Result>(

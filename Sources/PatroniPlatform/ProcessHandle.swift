@@ -39,6 +39,17 @@ package final class ProcessHandle: Sendable {
         if !isOurChild, entry?.isAlive != true { return nil }
     }
 
+    /// A process that was started a moment ago and that another process reaps. It might have exited already.
+    init(orphan pid: Int32) {
+        let fd = cplatform_pidfd_open(pid)
+        let isReaped = fd < 0 && errno == ESRCH
+        descriptor = fd < 0 ? nil : Descriptor(fd)
+        self.pid = pid
+        isOurChild = false
+        startTicks = ProcessTable.entry(pid)?.startTicks
+        state.withLock { $0.hasExited = isReaped }
+    }
+
     deinit {
         if let watch = state.withLock({ $0.watch }) { DescriptorWatch.shared.forget(watch) }
     }

@@ -26,7 +26,7 @@ extension IntegrationTests {
                 try await Shell.check("nsenter -t \(outermost.pid) -p -m sh -c '(sleep 0.2 &)'")
                 try await eventually("the orphan is reaped") { () -> Bool? in
                     let children = try await Shell.check("ps --no-headers -o comm --ppid \(outermost.pid)")
-                    return children == "patroni" ? true : nil
+                    return children.split(separator: "\n").sorted() == ["patroni", "postgres"] ? true : nil
                 }
 
                 // PostgreSQL goes on without its agent, and the next one finds it.

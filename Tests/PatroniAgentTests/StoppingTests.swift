@@ -12,9 +12,9 @@ import Testing
 @Suite("Stopping PostgreSQL", .fewAtATime) struct StoppingTests {
     private let soon = SystemTime().now + .seconds(600)
 
-    /// How it ended: nil is no answer, as it was not our child.
-    private func signal(of postmaster: Postmaster) throws -> Int32 {
-        try #require(postmaster.process.exitStatus) & 0x7f
+    /// A postmaster that is killed cannot remove its pid file.
+    private func hasShutDown(_ postmaster: Postmaster) -> Bool {
+        postmaster.hasExited && PostmasterFile.read(postmaster.dataDirectory) == nil
     }
 
     @Test func `what was called off ends PostgreSQL by no SIGKILL`() async throws {
@@ -26,7 +26,7 @@ import Testing
                 withUnsafeCurrentTask { $0?.cancel() }
                 try await lab.database.end(primary, .immediate, by: soon)
             }.value
-            #expect(try signal(of: primary) != SIGKILL)
+            #expect(hasShutDown(primary))
 
             // As at the end of an agent that is promoting: the key is still ours.
             try await lab.database.start(.standby(.nobody), timeout: .seconds(600))
@@ -43,7 +43,7 @@ import Testing
             }
             await promotion.value
             try await lab.database.stop(.fast, by: nil)
-            #expect(try signal(of: standby) != SIGKILL)
+            #expect(hasShutDown(standby))
         } catch {
             await lab.remove()
             throw error

@@ -24,6 +24,9 @@ int cplatform_pidfd_send_signal(int pidfd, int signal);
 // the caller's when negative. Returns 0 or an errno.
 int cplatform_spawn_detached(const char *path, char *const argv[], char *const envp[], int input, int output,
                              int error, pid_t *pid);
+// The same with the default descriptors, but through an intermediate process that exits at once. The program's parent is then
+// process 1 or the nearest subreaper, and the caller cannot collect its exit status.
+int cplatform_spawn_orphan(const char *path, char *const argv[], char *const envp[], pid_t *pid);
 
 // From now on `signal` writes its number as one byte to `descriptor`. Programs we start get the default again.
 // One descriptor for all signals. Returns 0 or an errno.

@@ -14,7 +14,7 @@ package struct PostmasterError: Error, Sendable, Hashable, CustomStringConvertib
 enum StartOutcome: Sendable, Hashable {
     /// Accepts connections, or is a standby that will never (hot_standby off).
     case ready
-    /// It ended; the server's log says why. The wait status is nil when this agent did not start it.
+    /// It ended; the server's log says why. The wait status is nil unless the postmaster is a child of this agent.
     case exited(status: Int32?)
     /// Alive at the deadline, but still recovering.
     case stillStarting
@@ -36,6 +36,9 @@ package struct PostmasterLaunch: Sendable {
     package var options: [(name: String, value: String)] = []
     /// The agent's environment unless given.
     package var environment = EnvironmentVariables.current
+    /// Makes process 1 the postmaster's parent, as with Patroni and pg_ctl: sidecar containers find the postmaster that way.
+    /// The exit status is then unknown.
+    var isOrphan = false
 
     var arguments: [String] {
         ["-D", dataDirectory, "--config-file=\(configurationFile)"] + options.map { "--\($0.name)=\($0.value)" }
@@ -85,7 +88,10 @@ package struct Postmaster: Sendable {
                 throw PostmasterError("PostgreSQL was not started: \(refusal)")
             }
             do throws(SpawnError) {
-                return try DetachedProcess.start(executable, Array(words.dropFirst()), environment: environment)
+                let arguments = Array(words.dropFirst())
+                return launch.isOrphan
+                    ? try DetachedProcess.startOrphan(executable, arguments, environment: environment)
+                    : try DetachedProcess.start(executable, arguments, environment: environment)
             } catch { throw PostmasterError(error.description) }
         }
         return Postmaster(dataDirectory: launch.dataDirectory, process: process, time: time)

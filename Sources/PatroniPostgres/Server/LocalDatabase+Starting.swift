@@ -46,7 +46,7 @@ extension LocalDatabase {
         try await write(wanted, server)
         let launch = PostmasterLaunch(
             dataDirectory: settings.dataDirectory, configurationFile: server.files.configuration,
-            options: ServerParameters.options(parameters))
+            options: ServerParameters.options(parameters), isOrphan: true)
         let started: Postmaster
         let asPrimary = wanted.recovery == nil
         let formerList = await PostmasterFailure.logList(in: launch.dataDirectory)
