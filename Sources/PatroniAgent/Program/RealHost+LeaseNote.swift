@@ -27,7 +27,7 @@ extension RealHost {
                     try DurableFile.remove(path)
                     return note == nil
                 }
-                try PassingFile.write(path, note.text(boot: boot))
+                try PassingFile.write(path, note.text(boot: boot), mode: GroupAccess.fileMode(in: directory))
             } catch { return false }
             return true
         }

@@ -31,7 +31,9 @@ struct RealHost: AgentHost {
     /// A dead disk must not hold up the turn.
     private func write(_ path: String, _ text: String, by deadline: Moment, time: any TimeSource) async -> String? {
         let result = await offPool(by: deadline, time: time) { () -> String? in
-            do throws(FileError) { try DurableFile.write(path, text) } catch { return "\(error)" }
+            do throws(FileError) { try DurableFile.write(path, text, mode: GroupAccess.fileMode(for: path)) } catch {
+                return "\(error)"
+            }
             return nil
         }
         return result ?? "the disk doesn't answer"

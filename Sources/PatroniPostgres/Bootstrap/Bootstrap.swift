@@ -12,6 +12,7 @@ package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible 
     /// The tool ran and failed.
     case failed(tool: String, ProgramResult)
     case file(FileError)
+    case server(PostmasterError)
     case sql(SQLError, doing: String)
 
     package var description: String {
@@ -24,6 +25,7 @@ package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible 
             "\(tool) failed with \(result.ending): \(result.complaint)"
                 + (tool == "initdb" && SystemUser.current == nil ? ". \(Self.namelessUser)" : "")
         case .file(let error): error.description
+        case .server(let error): error.description
         case .sql(let error, let doing): "\(doing): \(error)"
         }
     }
@@ -56,12 +58,15 @@ struct Bootstrap: Sendable {
     let server: LocalServer
     let settings: BootstrapSettings
     let programs: PostgresPrograms
+    /// The method has run the recovery itself, so its recovery settings must not be applied a second time.
+    var isRecovered = false
 
     /// What will be done; nothing happens yet.
     var plan: BootstrapPlan {
         if !settings.isCustom { return BootstrapPlan(method: .initdb) }
         let section = settings.methods[settings.method]?.object ?? JSONObject()
         var plan = BootstrapPlan(method: .custom(name: settings.method))
+        if isRecovered { return plan }
         plan.keepsExistingRecovery = section["keep_existing_recovery_conf"].flatMap(Tags.truth) ?? false
         if let recovery = section["recovery_conf"]?.object {
             plan.recovery = RecoveryConfiguration.custom(recovery)
@@ -74,10 +79,14 @@ struct Bootstrap: Sendable {
 
     /// Runs the method. The data directory must be empty; after a failure it is the caller's to put aside (HA-055).
     /// Cancelling the task ends the tool.
-    func run(by deadline: Moment = .distantFuture) async throws(BootstrapError) {
+    ///
+    /// - Returns: The value of ``isRecovered`` for the first start.
+    @discardableResult
+    func run(by deadline: Moment = .distantFuture) async throws(BootstrapError) -> Bool {
+        var isRecovered = false
         switch plan.method {
         case .initdb: try await initialize(by: deadline)
-        case .custom(let name): try await runCustom(name, by: deadline)
+        case .custom(let name): isRecovered = try await runCustom(name, by: deadline)
         }
         // Before the backups are taken, so that a replica gets the same access rules (HA-049).
         let configuration = ServerConfiguration(server)
@@ -87,6 +96,7 @@ struct Bootstrap: Sendable {
             try await configuration.appendAccess(settings.hba, parameters)
             try await configuration.saveBackups(parameters)
         } catch { throw .file(error) }
+        return isRecovered
     }
 
     private func initialize(by deadline: Moment) async throws(BootstrapError) {
@@ -115,7 +125,7 @@ struct Bootstrap: Sendable {
         try outcome.get()
     }
 
-    private func runCustom(_ name: String, by deadline: Moment) async throws(BootstrapError) {
+    private func runCustom(_ name: String, by deadline: Moment) async throws(BootstrapError) -> Bool {
         let section = settings.methods[name]?.object ?? JSONObject()
         let command = section["command"]?.string ?? ""
         guard let words = CommandWords(command) else { throw .malformedCommand(command) }
@@ -128,13 +138,21 @@ struct Bootstrap: Sendable {
             arguments.append("--\(key)=\(Parameters.text(value) ?? "None")")
         }
         try await run(tool: name, words.executable, arguments, output: .inherited, by: deadline)
+        let leftover = await LeftoverServer.find(in: server.files.data, programs: programs)
+        do throws(PostmasterError) {
+            try await leftover?.waitForEndOfRecovery()
+            try await leftover?.shutDown()
+        } catch { throw .server(error) }
         do throws(FileError) {
             // The directory came from a backup: its configuration comes out of the copies, and nothing in it may promote the
             // server at once (HA-060).
             let configuration = ServerConfiguration(server)
             try await configuration.prepareRestored(ServerParameters.wanted(server))
-            if !plan.keepsExistingRecovery, plan.recovery == nil { try await configuration.removeRecovery() }
+            if leftover != nil || !plan.keepsExistingRecovery && plan.recovery == nil {
+                try await configuration.removeRecovery()
+            }
         } catch { throw .file(error) }
+        return leftover != nil
     }
 
     private func run(

@@ -96,7 +96,7 @@ struct BootstrapUsers: Sendable {
         do throws(ProgramError) {
             result = try await programs.run(
                 words.executable, words.arguments + [connection.withoutPassword().text(version: server.version)],
-                environment: environment, by: deadline)
+                environment: environment, output: .relayed, by: deadline)
         } catch { throw .program(error) }
         guard result.isSuccess else { throw .failed(tool: "post_bootstrap", result) }
     }

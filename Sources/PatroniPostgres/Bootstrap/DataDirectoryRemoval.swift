@@ -114,8 +114,8 @@ package enum DataDirectoryRemoval {
         if FileReading.exists(control) { return try DurableFile.move(control, to: mark) }
         let isEmpty = try FileReading.names(in: path).allSatisfy { $0.hasPrefix(".") }
         if isEmpty || FileReading.exists(mark) { return }
-        try FileTree.create("\(path)/global")
-        try DurableFile.write(mark, "")
+        try GroupAccess.createDirectory("\(path)/global")
+        try DurableFile.write(mark, "", mode: GroupAccess.fileMode(for: mark))
     }
 
     /// Brings the control file back: a directory that could not be removed may still be whole.

@@ -22,13 +22,11 @@ extension LocalDatabase {
             // The unfinished copy seems to be of a cluster that no longer exists, and initdb needs an empty directory.
             await setAsideFailedBootstrap()
         }
-        let empty = try await server()
-        do throws(BootstrapError) {
-            try await Bootstrap(server: empty, settings: settings, programs: programs).run()
-        } catch { throw JobFailure(error.description) }
+        let isRecovered = try await runMethod(
+            Bootstrap(server: try await server(), settings: settings, programs: programs))
         serverVersion = nil
         let server = try await server()
-        let bootstrap = Bootstrap(server: server, settings: settings, programs: programs)
+        let bootstrap = Bootstrap(server: server, settings: settings, programs: programs, isRecovered: isRecovered)
         var pending = PendingRestart()
         let parameters = await raisedForSlots(ServerParameters.wanted(server), &pending)
         try await launch(server, bootstrap.firstConfiguration(parameters), timeout: .seconds(3600))
@@ -41,6 +39,16 @@ extension LocalDatabase {
         } catch { throw JobFailure(error.description) }
         try await becomeOrdinaryPrimary(bootstrap, server)
         try? await checkpoint(by: time.now + .seconds(60))
+    }
+
+    /// A server that the method starts belongs to the method: the agent must not adopt it and rewrite its files.
+    private func runMethod(_ bootstrap: Bootstrap) async throws(JobFailure) -> Bool {
+        isLaunching = true
+        defer { isLaunching = false }
+        do throws(BootstrapError) { return try await bootstrap.run() } catch {
+            await LeftoverServer.find(in: settings.dataDirectory, programs: programs)?.abort()
+            throw JobFailure(error.description)
+        }
     }
 
     /// The settings of the first start were only for the bootstrap (HA-062).
@@ -87,7 +95,8 @@ extension LocalDatabase {
         let directory = settings.dataDirectory
         do throws(DataDirectoryObstacle) {
             let done = try await offPool { () throws(DataDirectoryObstacle) -> DataDirectoryAccess.Correction? in
-                try DataDirectoryAccess.correct(directory)
+                defer { DataDirectoryAccess.correctAgentFiles(in: directory) }
+                return try DataDirectoryAccess.correct(directory)
             }
             if let done { log.warning("\(done)") }
         } catch { throw JobFailure(error.description) }
@@ -142,9 +151,14 @@ extension LocalDatabase {
     {
         try await learnProgramsVersion()
         try await correctAccess()
+        var relaying = programs
+        relaying.defaultOutput = .relayed
         let creation = ReplicaCreation(
-            try await server(), programs, in: cluster.standbyCluster, logger: log, time: time)
+            try await server(), relaying, in: cluster.standbyCluster, logger: log, time: time)
         do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
+        do throws(PostmasterError) {
+            try await LeftoverServer.find(in: settings.dataDirectory, programs: programs)?.shutDown()
+        } catch { throw JobFailure(error.description) }
         serverVersion = nil
         recovery = nil
         try await discardRecoveryTarget()

@@ -64,6 +64,15 @@ package enum DataDirectoryAccess {
         return Correction(path: path, from: found.mode, to: now.mode)
     }
 
+    /// Gives the agent's own files the mode that the directory implies. Earlier releases always used 0600. Blocking.
+    static func correctAgentFiles(in path: String) {
+        for name in (try? FileReading.names(in: path)) ?? [] where agentFiles.contains(name) {
+            try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: "\(path)/\(name)")
+        }
+    }
+
+    private static let agentFiles: Set = ["patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.seal"]
+
     private static func ownership(_ path: String) throws(DataDirectoryObstacle) -> FileOwnership? {
         do throws(FileError) { return try FileOwnership.of(path) } catch { throw .unreadable(error) }
     }

@@ -62,11 +62,9 @@ extension Postmaster {
                 }
             }
             if let refusal = refusal() { return .failure(refusal) }
-            let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
-            guard file >= 0 else {
-                return .failure(PostmasterError(FileError("create", path, .last).description))
+            do throws(FileError) { try GroupAccess.createFile(path) } catch {
+                return .failure(PostmasterError(error.description))
             }
-            close(file)
             // Creating the file may have taken long, on a slow disk or a machine that sleeps. If the server has removed the
             // file already, it is promoting: the caller sees that promotion, and judges it.
             if let refusal = refusal() { return unlink(path) == 0 ? .failure(refusal) : .success(()) }

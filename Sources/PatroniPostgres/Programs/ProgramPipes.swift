@@ -4,12 +4,13 @@ import Glibc
 import PatroniCore
 import PatroniPlatform
 
-/// The pipes of one run. The program never waits for the agent: everything is read, and the beginning is kept.
+/// The pipes of one run. Everything is read, and the beginning is kept.
 final class ProgramPipes: Sendable {
     private let input: (ours: Pipe.End, theirs: Pipe.End, text: [UInt8])?
     private let output: Pipe?
     private let errors: Pipe?
     private let limit: Int
+    private let isRelayed: Bool
     private let stop: WakeUp
 
     /// Nil when there are no descriptors left; errno says so.
@@ -22,12 +23,15 @@ final class ProgramPipes: Sendable {
         } else {
             self.input = nil
         }
-        guard case .captured(let limit) = output else {
-            (self.output, errors, self.limit) = (nil, nil, 0)
+        switch output {
+        case .captured(let limit): (self.limit, isRelayed) = (limit, false)
+        case .relayed(let limit): (self.limit, isRelayed) = (limit, true)
+        case .inherited:
+            (self.output, errors, limit, isRelayed) = (nil, nil, 0, false)
             return
         }
         guard let output = Pipe(), let errors = Pipe() else { return nil }
-        (self.output, self.errors, self.limit) = (output, errors, limit)
+        (self.output, self.errors) = (output, errors)
     }
 
     var theirInput: Int32? { input?.theirs.descriptor }
@@ -46,13 +50,17 @@ final class ProgramPipes: Sendable {
 
     /// Returns when the program and all processes that have its output have closed it.
     func exchange() async -> (output: String, errors: String) {
-        await offPool { self.exchangeNow() }
+        let texts = await offPool { self.exchangeNow(input: self.input?.ours, until: self.stop.descriptor) }
+        // Processes that a script has left running would get SIGPIPE if the pipes were closed.
+        if isRelayed { Task { await offPool { _ = self.exchangeNow(input: nil, until: -1) } } }
+        return texts
     }
 
-    private func exchangeNow() -> (output: String, errors: String) {
+    /// Returns early when the descriptor `stop` becomes readable.
+    private func exchangeNow(input inputEnd: Pipe.End?, until stop: Int32) -> (output: String, errors: String) {
         var kept: [[UInt8]] = [[], []]
         var rest = input?.text[...] ?? []
-        var open = [output?.reading, errors?.reading, input?.ours]
+        var open = [output?.reading, errors?.reading, inputEnd]
         var buffer = [UInt8](repeating: 0, count: 32 * 1024)
         while open.contains(where: { $0 != nil }) {
             if rest.isEmpty {
@@ -62,25 +70,41 @@ final class ProgramPipes: Sendable {
             var waits = open.enumerated().map { place, end in
                 pollfd(fd: end?.descriptor ?? -1, events: Int16(place == 2 ? POLLOUT : POLLIN), revents: 0)
             }
-            waits.append(pollfd(fd: stop.descriptor, events: Int16(POLLIN), revents: 0))
+            waits.append(pollfd(fd: stop, events: Int16(POLLIN), revents: 0))
             if poll(&waits, 4, -1) < 0 { continue }
             if waits[3].revents != 0 { break }
             for place in 0..<3 where waits[place].revents != 0 {
-                let isOver =
-                    place == 2
-                    ? !write(&rest, to: waits[2].fd) : !read(from: waits[place].fd, &buffer, into: &kept[place])
-                if isOver { open[place] = nil }
+                if place == 2 {
+                    if !write(&rest, to: waits[2].fd) { open[2] = nil }
+                } else if let bytes = read(from: waits[place].fd, &buffer) {
+                    kept[place] += bytes.prefix(limit - kept[place].count)
+                    if isRelayed { relay(bytes, to: place == 0 ? STDOUT_FILENO : STDERR_FILENO, until: stop) }
+                } else {
+                    open[place] = nil
+                }
             }
         }
         return (String(decoding: kept[0], as: UTF8.self), String(decoding: kept[1], as: UTF8.self))
     }
 
-    /// False at the end.
-    private func read(from descriptor: Int32, _ buffer: inout [UInt8], into kept: inout [UInt8]) -> Bool {
+    /// Nil at the end.
+    private func read(from descriptor: Int32, _ buffer: inout [UInt8]) -> ArraySlice<UInt8>? {
         let count = Glibc.read(descriptor, &buffer, buffer.count)
-        if count < 0 { return errno == EINTR || errno == EAGAIN }
-        kept += buffer.prefix(min(count, limit - kept.count))
-        return count > 0
+        if count < 0 { return errno == EINTR || errno == EAGAIN ? [] : nil }
+        return count > 0 ? buffer[..<count] : nil
+    }
+
+    /// Polls before each write, so that a stalled log reader cannot block the cancellation of the program.
+    private func relay(_ bytes: ArraySlice<UInt8>, to descriptor: Int32, until stop: Int32) {
+        var rest = bytes
+        while !rest.isEmpty {
+            var waits = [
+                pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0),
+                pollfd(fd: stop, events: Int16(POLLIN), revents: 0),
+            ]
+            if poll(&waits, 2, -1) < 0 { continue }
+            guard waits[0].revents != 0, write(&rest, to: descriptor) else { return }
+        }
     }
 
     /// False when the program doesn't want any more. A small piece at a time, which a pipe that is ready takes at once.

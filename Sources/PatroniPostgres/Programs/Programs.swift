@@ -69,8 +69,11 @@ package enum ProgramOutput: Sendable, Hashable {
     case captured(limit: Int)
     /// To the agent's own standard output and error, as Patroni does with long-running tools and callbacks.
     case inherited
+    /// Captured, and also copied to the agent's standard output and error while the program runs.
+    case relayed(limit: Int)
 
     static let captured = ProgramOutput.captured(limit: 256 * 1024)
+    static let relayed = ProgramOutput.relayed(limit: 256 * 1024)
 }
 
 /// Finds and runs programs.
@@ -81,6 +84,8 @@ package struct PostgresPrograms: Sendable, Hashable {
     package var programNames: [String: String]
     /// Words before every command, e.g. `setpriv …`. Tests run as root, PostgreSQL refuses to.
     package var prefix: [String] = []
+    /// Applies to a run that does not specify its output.
+    var defaultOutput: ProgramOutput = .captured
 
     package init(binDirectory: String, programNames: [String: String] = [:]) {
         self.binDirectory = binDirectory
@@ -100,7 +105,7 @@ package struct PostgresPrograms: Sendable, Hashable {
     /// Runs one of PostgreSQL's programs. `english`: messages are parsed, so the locale is `C` (HA-322).
     package func run(
         _ program: PostgresProgram, _ arguments: [String], environment: [String: String] = [:], english: Bool = false,
-        input: String? = nil, output: ProgramOutput = .captured, by deadline: Moment
+        input: String? = nil, output: ProgramOutput? = nil, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {
         var environment = environment
         if english {
@@ -117,10 +122,10 @@ package struct PostgresPrograms: Sendable, Hashable {
     /// `environment` is added to the agent's.
     package func run(
         _ executable: String, _ arguments: [String], environment: [String: String] = [:], input: String? = nil,
-        output: ProgramOutput = .captured, by deadline: Moment
+        output: ProgramOutput? = nil, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {
         let words = prefix + [executable] + arguments
-        let run = ProgramRun(words: words, environment: environment, input: input, output: output)
+        let run = ProgramRun(words: words, environment: environment, input: input, output: output ?? defaultOutput)
         return try await run.result(by: deadline)
     }
 }

@@ -18,11 +18,7 @@ extension LocalDatabase {
     func markPromotionRequest() async throws(JobFailure) {
         let path = PromotionMarker.path(in: settings.dataDirectory)
         do throws(FileError) {
-            try await changeOffPool(path) { () throws(FileError) in
-                let file = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
-                guard file >= 0 else { throw FileError("create", path, .last) }
-                close(file)
-            }
+            try await changeOffPool(path) { () throws(FileError) in try GroupAccess.createFile(path) }
         } catch { throw JobFailure(error.description) }
         hasPromotionMarker = true
         fencer?.setPromotionPending(true)

@@ -83,8 +83,8 @@ struct LogicalSlotCopy: Sendable, Hashable {
             let place = "\(dataDirectory)/pg_replslot/\(slot.name)"
             let temporary = place + ".tmp"
             try FileTree.remove(temporary)
-            try FileTree.create(temporary)
-            try DurableFile.write(temporary + "/state", slot.state)
+            try GroupAccess.createDirectory(temporary)
+            try DurableFile.write(temporary + "/state", slot.state, mode: GroupAccess.fileMode(in: temporary))
             try FileTree.remove(place)
             try DurableFile.move(temporary, to: place)
         }

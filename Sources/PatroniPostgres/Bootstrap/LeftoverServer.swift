@@ -1,0 +1,51 @@
+// A PostgreSQL server that a bootstrap method or a replica creation method has left running.
+
+import PatroniCore
+import PatroniPlatform
+
+/// The server runs with the script's port, parameters and access rules, so it is shut down and then started by the agent.
+struct LeftoverServer: Sendable {
+    private let postmaster: Postmaster
+    private let programs: PostgresPrograms
+
+    /// Nil if no server is known to be running. If that is unclear, the next start refuses to run.
+    static func find(in dataDirectory: String, programs: PostgresPrograms) async -> LeftoverServer? {
+        let search = await Postmaster.find(
+            dataDirectory: dataDirectory, programs: programs, by: SystemTime().now + .seconds(10))
+        guard case .found(let postmaster) = search else { return nil }
+        return LeftoverServer(postmaster: postmaster, programs: programs)
+    }
+
+    /// Returns when the server is a primary. A restart before that would discard a recovery target that only the script knows.
+    func waitForEndOfRecovery() async throws(PostmasterError) {
+        let time = postmaster.time
+        let reader = ControlDataReader(dataDirectory: postmaster.dataDirectory, programs: programs, time: time)
+        while !Task.isCancelled, !postmaster.hasExited {
+            // In this order: until recovery has begun, the control file of a restored backup shows "in production".
+            let deadline = time.now + .seconds(10)
+            if await postmaster.status(by: deadline) == .ready,
+                (try? await reader.read(by: deadline))?.state == .inProduction
+            {
+                return
+            }
+            _ = await postmaster.process.waitForExit(by: time.now + .milliseconds(200), time: time)
+        }
+        throw PostmasterError("the server that the script started (pid \(postmaster.pid)) did not complete recovery")
+    }
+
+    /// Waits for a fast shutdown, unless the task is cancelled.
+    func shutDown() async throws(PostmasterError) {
+        let reason: String
+        switch await postmaster.stop(.fast, by: .distantFuture) {
+        case .stopped: return
+        case .stillRunning: reason = "the operation was cancelled"
+        case .failed(let text): reason = text
+        }
+        throw PostmasterError("could not stop the server that the script started (pid \(postmaster.pid)): \(reason)")
+    }
+
+    /// Requests an immediate shutdown, and waits for it briefly even if the task is cancelled.
+    func abort() async {
+        _ = await Task { await postmaster.stop(.immediate, by: postmaster.time.now + .seconds(10)) }.value
+    }
+}
