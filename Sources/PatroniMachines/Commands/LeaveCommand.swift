@@ -91,6 +91,8 @@ struct RemoveCommand: MachineCommand {
             host.say(
                 "\(members.map(\.label).listed("and")) will be removed from etcd, and can only come back by a new join."
             )
+            await removal.warnOfEarlierReleases(
+                members.filter { !$0.isLearner }.map(\.name), etcd: try admin.voter(in: survey))
             try await host.confirm(unless: yes)
             try await removal.run(members)
         }

@@ -34,6 +34,16 @@ struct Removal: Sendable {
         }
     }
 
+    /// A node enforces its own removal. The releases that do so are those whose maintenance service publishes a status.
+    func warnOfEarlierReleases(_ nodes: [String], etcd url: String) async {
+        let current = (try? await MaintenanceKeys(admin: admin, url: url).read(.status)) ?? [:]
+        for node in nodes where current[node] == nil {
+            host.say(
+                "WARNING: \(node) might run an earlier release, which rejoins the cluster when it is switched on. Keep "
+                    + "it off the network until you have run \"patroni leave --force\" on it.")
+        }
+    }
+
     // MARK: without a majority
 
     /// All other voters have to be silent: two of them that still reach each other would go on as a second cluster.
@@ -69,6 +79,7 @@ struct Removal: Sendable {
         if survey?.hasMajority != true { try await recovery.restartEtcdAlone() }
         for name in names { try await admin.note(name, hasDeparted: true, layout.clientURL(machine.address)) }
         host.say("etcd is running with \(machine.name) as its only member")
+        await warnOfEarlierReleases(names, etcd: layout.clientURL(machine.address))
         state = try await recovery.inspect()
         if let obstacle = recovery.promotionObstacle(state) {
             return host.say("WARNING: \(machine.name) is not promoted because \(obstacle), then repeat this command.")
