@@ -71,21 +71,6 @@ extension APIHandler {
         return .text(404, "there is no setting \(name)\(meant)")
     }
 
-    /// `GET /lost?changes` has the rows' values, too: never for clients without a login, even where the rest of the API is open.
-    func lostTransactions(_ request: ServerRequest) async -> ServerResponse {
-        let lost: [JSON]
-        if request.queryFlags.contains("changes") {
-            guard knowsClients else {
-                return .text(
-                    403, "the rows' values are shown only where restapi.authentication or restapi.verify_client is set")
-            }
-            lost = await backend.lostChanges().map { .object($0.json) }
-        } else {
-            lost = await backend.losses().map { .object($0.json) }
-        }
-        return .json(200, ["member": .string(status.current.name.text), "lost": .array(lost)])
-    }
-
     // MARK: about the cluster
 
     func showDashboard(_ request: ServerRequest) async -> ServerResponse {

@@ -70,7 +70,7 @@ struct Route: Sendable {
         // Only for operators, because the member's own file may hold confidential settings.
         Route("GET", "setting", .operators, .later(APIHandler.explainSetting)),
         // Only for operators, because it names databases and tables.
-        Route("GET", "lost", .operators, .later(APIHandler.lostTransactions)),
+        Route("GET", "lost", .operators, .later(APIHandler.lostPage)),
         Route("GET", "heartbeat", .anybody, .later(APIHandler.heardLeader)),
         Route("POST", "heartbeat", .leader, .later(APIHandler.heartbeat)),
         // Looks whether this member can go to a new major version of PostgreSQL.

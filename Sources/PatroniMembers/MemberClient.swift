@@ -117,6 +117,16 @@ package final class MemberClient: Peers {
         return try await transport.send(request, by: deadline)
     }
 
+    /// Sends a `GET`, and returns the body as it arrives. The deadline applies to the response header.
+    package func stream(_ endpoint: String, from member: Member, headBy deadline: Moment) async throws(HTTPFailure)
+        -> HTTPStream
+    {
+        guard let url = member.apiURL.flatMap(MemberURL.init) else {
+            throw .cannotConnect("member \(member.name) has published no REST API address")
+        }
+        return try await transport.stream(request(.get, url.url(path: endpoint)), headBy: deadline)
+    }
+
     package func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? {
         try? await send(.get, to: member, path, by: deadline).json
     }

@@ -19,11 +19,12 @@ package struct CatalogueEntry: Sendable, Hashable {
 
     static func all(in record: WALRecord, _ format: WALFormat, database: UInt32) -> [CatalogueEntry] {
         guard let parts = record.parts(format) else { return [] }
-        return record.newTuples(parts).compactMap { tuple in tuple.flatMap { CatalogueEntry($0, format, database) } }
+        let rows = RowChange.all(in: record, parts, cache: nil) ?? []
+        return rows.compactMap { $0.new.flatMap { CatalogueEntry($0, format, database) } }
     }
 
     /// All these columns have a fixed size and are never null.
-    private init?(_ tuple: HeapTuple, _ format: WALFormat, _ database: UInt32) {
+    init?(_ tuple: HeapTuple, _ format: WALFormat, _ database: UInt32) {
         self.database = database
         var cursor = ByteCursor(tuple.body, tuple.columnsStart..<tuple.body.count)
         number = cursor.next(UInt32.self)

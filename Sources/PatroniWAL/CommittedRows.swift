@@ -25,8 +25,12 @@ package struct CommittedRows: Sendable, Hashable {
     /// Tables that TRUNCATE has emptied, as far as the WAL names them.
     package var truncated: Set<Table> = []
     package var end = LSN.zero
-    /// The oldest of the transactions that changed tables, by its number.
-    package var oldest: UInt32?
+    /// Files of sequences, and files that extensions have written with generic WAL records.
+    package var otherFiles: Set<RelationFile> = []
+    /// A counted transaction might have changes before the first record that was read.
+    package var mightBeginEarlier = false
+    /// The new primary assigned only this transaction ID and later ones.
+    package var forkXID: UInt32?
 
     /// A table by its number in the catalogue.
     package struct Table: Sendable, Hashable {
@@ -45,7 +49,7 @@ package struct CommittedRows: Sendable, Hashable {
 package struct CommitCounter {
     /// What a transaction has done so far.
     private struct Open {
-        var rows: [RelationFile: RowCounts] = [:]
+        var hasUnknownRecords = false
         var newFiles: Set<RelationFile> = []
         var entries: Set<CatalogueEntry> = []
         var truncated: Set<CommittedRows.Table> = []
@@ -56,6 +60,8 @@ package struct CommitCounter {
     /// Files of the catalogue that initdb has not made.
     private let catalogue: Set<RelationFile>
     private var open: [UInt32: Open] = [:]
+    private var rows = PendingRowCounts()
+    private var horizon = TransactionHorizon()
     private var prepared: Set<UInt32> = []
     private var found = CommittedRows()
 
@@ -67,10 +73,11 @@ package struct CommitCounter {
     }
 
     package mutating func take(_ record: WALRecord) {
+        horizon.observe(record, format, fork: place)
         if let change = HeapChange(record, format) {
             switch change {
             case .rows(let relation, let counts):
-                open[record.transaction, default: Open()].rows[relation, default: .init()] += counts
+                rows.add(counts, in: relation, by: record.transaction)
                 if relation.number == CatalogueEntry.ownFile {
                     let entries = CatalogueEntry.all(in: record, format, database: relation.database)
                     open[record.transaction, default: Open()].entries.formUnion(entries)
@@ -85,6 +92,12 @@ package struct CommitCounter {
             if cursor.next(UInt32.self) == 0 { open[record.transaction, default: Open()].newFiles.insert(file) }
         } else if let end = TransactionEnd(record, format) {
             take(end, isBehind: record.start >= place)
+        } else {
+            switch RecordKind(record, format) {
+            case .sequence, .generic: found.otherFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
+            case .unknown, .logicalMessage: open[record.transaction, default: Open()].hasUnknownRecords = true
+            default: break
+            }
         }
     }
 
@@ -93,32 +106,31 @@ package struct CommitCounter {
             if isBehind { prepared.insert(end.transaction) }
             return
         }
-        let parts = ([end.transaction] + end.parts).compactMap { open.removeValue(forKey: $0) }
+        let members = [end.transaction] + end.parts
+        let parts = members.compactMap { open.removeValue(forKey: $0) }
+        let counts = rows.remove(members).filter { $0.value.total != 0 }
         prepared.remove(end.transaction)
         guard end.kind == .committed, isBehind else { return }
         var total = Open()
         for part in parts {
-            for (relation, counts) in part.rows { total.rows[relation, default: .init()] += counts }
             total.newFiles.formUnion(part.newFiles)
             total.entries.formUnion(part.entries)
             total.truncated.formUnion(part.truncated)
         }
-        total.rows = total.rows.filter { $0.value.total != 0 }
+        let mightBeginEarlier = !horizon.covers(end.transaction)
+        let hasUnseenChanges = mightBeginEarlier || parts.contains(where: \.hasUnknownRecords)
+        if mightBeginEarlier { found.mightBeginEarlier = true }
         let removed = end.removedFiles.filter { !isOfCatalogue($0) }
-        if total.rows.isEmpty, removed.isEmpty, total.truncated.isEmpty { return }
-        for (relation, counts) in total.rows { found.rows[relation, default: .init()] += counts }
+        if counts.isEmpty, removed.isEmpty, total.truncated.isEmpty, !hasUnseenChanges { return }
+        for (relation, counts) in counts { found.rows[relation, default: .init()] += counts }
         found.newFiles.formUnion(total.newFiles)
         found.entries.formUnion(total.entries)
         found.removedFiles.formUnion(removed)
         if total.newFiles.isEmpty { found.droppedFiles.formUnion(removed) }
         found.truncated.formUnion(total.truncated)
-        if removed.isEmpty, total.truncated.isEmpty, total.rows.keys.allSatisfy(isOfCatalogue) {
+        if removed.isEmpty, total.truncated.isEmpty, counts.keys.allSatisfy(isOfCatalogue), !hasUnseenChanges {
             found.catalogueChanges += 1
             return
-        }
-        for number in [end.transaction] + end.parts
-        where found.oldest.map({ RunningTransactions.isBefore(number, $0) }) ?? true {
-            found.oldest = number
         }
         found.transactions += 1
         found.firstCommit = min(found.firstCommit ?? end.time, end.time)
@@ -132,6 +144,7 @@ package struct CommitCounter {
         var found = found
         found.prepared = prepared.count
         found.end = end
+        found.forkXID = horizon.forkXID
         return found
     }
 }

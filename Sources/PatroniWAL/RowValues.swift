@@ -1,114 +1,118 @@
-// Takes a row apart into its columns' values.
+// Splits a heap tuple into the values of its columns.
 
 import PatroniCore
 
-/// A value as it lies in a row.
 enum RowValue: Sendable, Hashable {
     /// The row is older than the column.
     case absent
     case null
+    /// Decompressed, and without a varlena header.
     case bytes([UInt8])
-    /// The value is too large for the row, and lies in pieces in a table of its own.
-    case elsewhere(LargeValue)
-    case damaged
+    case external(ToastPointer)
+    /// Malformed, or larger than ``sizeLimit``.
+    case unreadable
+
+    /// The limit for the values of one row, which bounds the memory of the decoder.
+    static let sizeLimit = 8 << 20
 }
 
-/// Where a large value is, and how to put it together.
-struct LargeValue: Sendable, Hashable {
-    var number: UInt32
+/// A reference to a value in a TOAST table.
+struct ToastPointer: Sendable, Hashable {
+    var valueID: UInt32
     var size: Int
     var storedSize: Int
-    /// 0 is PostgreSQL's own compression, 1 LZ4.
+    /// 0 is pglz, and 1 is LZ4.
     var method: UInt32
-    var isCompressed: Bool { storedSize < size }
 
-    /// `pieces`: in their order.
-    func value(_ pieces: [UInt8]) -> [UInt8]? {
-        guard pieces.count == storedSize else { return nil }
-        return isCompressed ? Self.unpacked(pieces[...], skipping: 4, size: size, method) : pieces
+    /// Returns nil if the concatenated chunks are not the complete value.
+    func value(_ chunks: [UInt8]) -> [UInt8]? {
+        guard chunks.count == storedSize else { return nil }
+        return storedSize < size ? Self.decompress(chunks.dropFirst(4), size: size, method: method) : chunks
     }
 
-    static func unpacked(_ bytes: ArraySlice<UInt8>, skipping: Int, size: Int, _ method: UInt32) -> [UInt8]? {
-        let packed = bytes.dropFirst(skipping)
-        return method == 1 ? Decompression.lz4(packed, size: size) : Decompression.pglz(packed, size: size)
+    static func decompress(_ bytes: ArraySlice<UInt8>, size: Int, method: UInt32) -> [UInt8]? {
+        guard size <= RowValue.sizeLimit, method <= 1 else { return nil }
+        return method == 1 ? Decompression.lz4(bytes, size: size) : Decompression.pglz(bytes, size: size)
     }
 }
 
 extension HeapTuple {
-    /// One value for each of `columns`.
-    func values(_ columns: [TableShape.Column], _ format: WALFormat) -> [RowValue] {
-        var cursor = TupleCursor(tuple: self, format: format)
-        return columns.enumerated().map { index, column in cursor.next(index, column.type) }
+    /// One value for each column.
+    func values(_ columns: [KeptCatalog.Column], _ format: WALFormat) -> [RowValue] {
+        var cursor = DatumCursor(body, origin: columnsStart, hasCompressionMethod: format.version >= 14)
+        return columns.indices.map { index in
+            if index >= columnCount { return .absent }
+            if isNull(index) { return .null }
+            return cursor.next(length: columns[index].length, alignment: columns[index].alignment)
+        }
+    }
+
+    private func isNull(_ index: Int) -> Bool {
+        mask & 0x0001 != 0 && index / 8 < body.count && body[index / 8] >> UInt8(index % 8) & 1 == 0
     }
 }
 
-private struct TupleCursor {
-    let tuple: HeapTuple
-    let format: WALFormat
-    private var offset = 0
-    private var isDamaged = false
+/// Reads consecutive aligned values, as tuples, arrays and ranges store them.
+struct DatumCursor {
+    private let bytes: [UInt8]
+    /// The index that alignment is relative to. It is -4 for the contents of a varlena value.
+    private let origin: Int
+    private let hasCompressionMethod: Bool
+    private var position: Int
+    private var budget = RowValue.sizeLimit
+    private var hasFailed = false
 
-    init(tuple: HeapTuple, format: WALFormat) { (self.tuple, self.format) = (tuple, format) }
-
-    private func isNull(_ index: Int) -> Bool {
-        guard tuple.mask & 0x0001 != 0 else { return false }
-        return index / 8 < tuple.body.count && tuple.body[index / 8] >> UInt8(index % 8) & 1 == 0
+    init(_ bytes: [UInt8], origin: Int, position: Int? = nil, hasCompressionMethod: Bool = true) {
+        (self.bytes, self.origin, self.hasCompressionMethod) = (bytes, origin, hasCompressionMethod)
+        self.position = position ?? origin
     }
 
-    mutating func next(_ index: Int, _ type: ValueType) -> RowValue {
-        if isDamaged { return .damaged }
-        if index >= tuple.columnCount { return .absent }
-        if isNull(index) { return .null }
-        let start = tuple.columnsStart
-        // A value with a short header is not aligned; a zero byte is padding before an aligned one.
-        let isShort = type.length == -1 && start + offset < tuple.body.count && tuple.body[start + offset] != 0
-        if !isShort { offset = (offset + type.alignment - 1) / type.alignment * type.alignment }
-        if type.length > 0 { return take(type.length) }
-        if type.length == -2 {
-            let text = tuple.body[min(start + offset, tuple.body.count)...].prefix { $0 != 0 }
-            offset += text.count + 1
-            return .bytes(Array(text))
-        }
-        return varying()
+    mutating func align(_ alignment: Int) {
+        guard (1...8).contains(alignment) else { return hasFailed = true }
+        position = origin + (position - origin + alignment - 1) / alignment * alignment
     }
 
-    private mutating func take(_ count: Int) -> RowValue {
-        let start = tuple.columnsStart + offset
-        guard count >= 0, start + count <= tuple.body.count else {
-            isDamaged = true
-            return .damaged
-        }
-        offset += count
-        return .bytes(Array(tuple.body[start..<start + count]))
+    mutating func next(length: Int, alignment: Int) -> RowValue {
+        // A value with a one-byte header is not aligned. Padding consists of zeros.
+        if length != -1 || !bytes.indices.contains(position) || bytes[position] == 0 { align(alignment) }
+        guard !hasFailed, bytes.indices.contains(position), length > 0 || length == -1 else { return fail() }
+        return length > 0 ? take(length, header: 0) : varlena()
     }
 
-    private mutating func varying() -> RowValue {
-        let start = tuple.columnsStart + offset
-        guard start < tuple.body.count else { return take(1) }
-        let first = tuple.body[start]
-        if first == 0x01 { return elsewhere(start) }
-        if first & 1 == 1 {
-            guard case .bytes(let all) = take(Int(first >> 1)) else { return .damaged }
-            return .bytes(Array(all.dropFirst()))
+    private mutating func fail() -> RowValue {
+        hasFailed = true
+        return .unreadable
+    }
+
+    private mutating func take(_ count: Int, header: Int) -> RowValue {
+        guard count >= header, count <= bytes.count - position else { return fail() }
+        defer { position += count }
+        return .bytes(Array(bytes[position + header..<position + count]))
+    }
+
+    private mutating func varlena() -> RowValue {
+        var header = ByteCursor(bytes, position..<bytes.count)
+        let first = bytes[position]
+        if first == 0x01 {
+            // The tag of a pointer to a TOAST table equals the size of the pointer.
+            guard header.next(UInt16.self) >> 8 == 18, case .bytes = take(18, header: 18) else { return fail() }
+            let size = Int(header.next(UInt32.self)) - 4
+            let (stored, method) = sizeAndMethod(header.next(UInt32.self))
+            let pointer = ToastPointer(
+                valueID: header.next(UInt32.self), size: size, storedSize: stored, method: method)
+            return .external(pointer)
         }
-        var header = ByteCursor(tuple.body, start..<tuple.body.count)
+        if first & 1 == 1 { return take(Int(first >> 1), header: 1) }
         let word = header.next(UInt32.self)
-        guard case .bytes(let all) = take(Int(word >> 2)), all.count >= 4 else { return .damaged }
-        if word & 3 == 0 { return .bytes(Array(all.dropFirst(4))) }
-        let information = header.next(UInt32.self)
-        let size = Int(information & 0x3FFF_FFFF)
-        let method = format.version < 14 ? 0 : information >> 30
-        return LargeValue.unpacked(all[...], skipping: 8, size: size, method).map(RowValue.bytes) ?? .damaged
+        if word & 3 == 0 { return take(Int(word >> 2), header: 4) }
+        guard case .bytes(let compressed) = take(Int(word >> 2), header: 8) else { return .unreadable }
+        let (size, method) = sizeAndMethod(header.next(UInt32.self))
+        guard size <= budget else { return .unreadable }
+        budget -= size
+        return ToastPointer.decompress(compressed[...], size: size, method: method).map(RowValue.bytes) ?? .unreadable
     }
 
-    private mutating func elsewhere(_ start: Int) -> RowValue {
-        var header = ByteCursor(tuple.body, start..<tuple.body.count)
-        header.skip(2)
-        let size = Int(header.next(UInt32.self)) - 4
-        let information = header.next(UInt32.self)
-        let number = header.next(UInt32.self)
-        guard case .bytes = take(18) else { return .damaged }
-        let (stored, method) = format.version < 14 ? (information, 0) : (information & 0x3FFF_FFFF, information >> 30)
-        return .elsewhere(LargeValue(number: number, size: size, storedSize: Int(stored), method: method))
+    private func sizeAndMethod(_ word: UInt32) -> (size: Int, method: UInt32) {
+        (Int(word & 0x3FFF_FFFF), hasCompressionMethod ? word >> 30 : 0)
     }
 }

@@ -10,6 +10,8 @@ struct TransactionEnd {
     /// Its subtransactions; of a committed one those that were not rolled back.
     var parts: [UInt32] = []
     var time: WallTime
+    /// The record is that of COMMIT PREPARED or ROLLBACK PREPARED.
+    var wasPrepared = false
     /// Files that go with the commit: of dropped tables, and of those that got a new file.
     var removedFiles: [RelationFile] = []
 
@@ -39,7 +41,7 @@ struct TransactionEnd {
         if has(8) { cursor.skip(Int(cursor.next(UInt32.self)) * format.droppedStatisticsSize) }
         if has(3) { cursor.skip(Int(cursor.next(UInt32.self)) * 16) }
         // The record of COMMIT PREPARED is written by another transaction, or by none.
-        if has(4) { transaction = cursor.next(UInt32.self) }
+        if has(4) { (transaction, wasPrepared) = (cursor.next(UInt32.self), true) }
         if cursor.isShort { return nil }
     }
 
@@ -73,6 +75,7 @@ package struct RunningTransactions: Sendable, Hashable {
     /// The next transaction gets this number.
     package var next: UInt32
     package var oldest: UInt32
+    var latestCompleted: UInt32
 
     package init?(_ record: WALRecord, _ format: WALFormat) {
         guard record.manager == WALRecord.Manager.standby, record.info & 0xF0 == 0x10,
@@ -82,6 +85,7 @@ package struct RunningTransactions: Sendable, Hashable {
         cursor.skip(12)
         next = cursor.next(UInt32.self)
         oldest = cursor.next(UInt32.self)
+        latestCompleted = cursor.next(UInt32.self)
         if cursor.isShort { return nil }
     }
 

@@ -56,14 +56,21 @@ package struct WALRecord {
         static let log: UInt8 = 0
         static let transaction: UInt8 = 1
         static let storage: UInt8 = 2
+        static let relationMap: UInt8 = 7
         static let standby: UInt8 = 8
         static let heap2: UInt8 = 9
         static let heap: UInt8 = 10
+        static let sequence: UInt8 = 15
+        static let generic: UInt8 = 20
+        static let logicalMessage: UInt8 = 21
     }
 
     /// A page that the record changes.
     struct Block {
         var relation: RelationFile
+        /// Zero is the main fork.
+        var fork: UInt8
+        var number: UInt32
         var image: Image?
         /// What belongs to this page, besides its image.
         var data = 0..<0
@@ -73,7 +80,17 @@ package struct WALRecord {
     struct Image {
         var range = 0..<0
         var holeOffset: Int
-        var isCompressed: Bool
+        var holeLength: Int
+        var compression: Compression?
+    }
+
+    enum Compression {
+        case pglz, lz4, unsupported
+
+        init?(imageFlags flags: UInt8, _ format: WALFormat) {
+            guard format.isCompressed(flags) else { return nil }
+            self = format.version < 15 || flags & 0x04 != 0 ? .pglz : flags & 0x08 != 0 ? .lz4 : .unsupported
+        }
     }
 
     struct Parts {
@@ -109,7 +126,10 @@ package struct WALRecord {
             parts.blocks[index].image?.range = cursor.take(size.image)
             parts.blocks[index].data = cursor.take(size.data)
         }
-        parts.main = cursor.take(mainSize)
+        // The reader retains only the beginning of a very large record.
+        var header = ByteCursor(bytes)
+        let isTruncated = Int(header.next(UInt32.self)) > bytes.count
+        parts.main = cursor.take(isTruncated ? min(mainSize, cursor.left) : mainSize)
         return cursor.isShort ? nil : parts
     }
 
@@ -124,13 +144,34 @@ package struct WALRecord {
             imageSize = Int(cursor.next(UInt16.self))
             let hole = Int(cursor.next(UInt16.self))
             let imageFlags = cursor.next(UInt8.self)
-            let isCompressed = format.isCompressed(imageFlags)
-            if isCompressed, imageFlags & 0x01 != 0 { cursor.skip(2) }
-            image = Image(holeOffset: hole, isCompressed: isCompressed)
+            let compression = Compression(imageFlags: imageFlags, format)
+            var holeLength = 0
+            if imageFlags & 0x01 != 0 {
+                holeLength = compression == nil ? pageSize - imageSize : Int(cursor.next(UInt16.self))
+            }
+            image = Image(holeOffset: hole, holeLength: holeLength, compression: compression)
         }
         let none = RelationFile(tablespace: 0, database: 0, number: 0)
         let relation = flags & 0x80 != 0 ? last?.relation ?? none : RelationFile(&cursor)
-        cursor.skip(4)
-        return (Block(relation: relation, image: image), (imageSize, dataSize))
+        let block = Block(relation: relation, fork: flags & 0x0F, number: cursor.next(UInt32.self), image: image)
+        return (block, (imageSize, dataSize))
+    }
+
+    private static let pageSize = 8192
+
+    /// The page after the change. Nil if the record has no image of it, or one that cannot be decompressed.
+    func page(_ block: Block) -> [UInt8]? {
+        guard let image = block.image, (0...Self.pageSize).contains(image.holeLength) else { return nil }
+        let size = Self.pageSize - image.holeLength
+        let stored: [UInt8]? =
+            switch image.compression {
+            case nil: Array(bytes[image.range])
+            case .pglz: Decompression.pglz(bytes[image.range], size: size)
+            case .lz4: Decompression.lz4(bytes[image.range], size: size)
+            case .unsupported: nil
+            }
+        guard var page = stored, page.count == size, image.holeOffset <= size else { return nil }
+        page.insert(contentsOf: [UInt8](repeating: 0, count: image.holeLength), at: image.holeOffset)
+        return page
     }
 }

@@ -4,10 +4,12 @@ import PatroniAgent
 import PatroniControl
 import PatroniHelpers
 import PatroniMachines
+import PatroniPostgres
 
 @main
 enum Main {
     static func main() {
+        LossDecoderProgram(Array(CommandLine.arguments.dropFirst()))?.start()
         if ControlProgram.isMeant(by: CommandLine.arguments.first) { ControlProgram.start() }
         HelperProgram(startedAs: CommandLine.arguments.first)?.start()
         MachineProgram(Array(CommandLine.arguments.dropFirst()))?.start()

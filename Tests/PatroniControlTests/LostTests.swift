@@ -10,7 +10,7 @@ import Testing
         let at = WallTime(secondsSince1970: 1_795_262_400 + Int64(timeline))
         var tail = LostTail(member: member, at: at, timeline: Timeline(timeline), fork: LSN(fork))
         tail.end = LSN(fork + 4096)
-        tail.loss = loss
+        (tail.loss, tail.isReadToEnd) = (loss, loss != nil)
         return tail
     }
 
@@ -37,7 +37,8 @@ import Testing
         let text = report.text(.pretty) { _ in 0 }
         for part in [
             "| pg1    | 2026-11-21 12:00:01+00:00 |  1 | 0/5000148 | 0/5001148 |            3 |    5 |",
-            "app: public.old, dropped", "app: public.orders +4 ~1", "changes of the catalogue: 1", "nothing was lost",
+            "app: public.old, dropped", "app: public.orders +4 ~1", "changes of the catalogue: 1",
+            "none found on this member",
             "\npg3 can't be asked: connection refused\n",
         ] { #expect(text.contains(part), "\(part)\n\(text)") }
         #expect(!text.contains("no member tells"))
@@ -60,6 +61,57 @@ import Testing
         report.add(.tails([unknown]))
         let told = report.text(.pretty) { _ in 0 }
         #expect(told.contains("unknown") && told.contains("pg1, 0/5000148: its WAL is gone"))
+    }
+
+    @Test func `nothing was lost only if every old primary has read its WAL to the end`() {
+        var history = [row(1, 0x500_0148), row(2, 0x600_0000)]
+        (history[0].newLeader, history[0].time) = ("pg2", "2026-11-21T12:00:00+00:00")
+        let (first, second) = (tail("pg1", 1, 0x500_0148, Loss()), tail("pg2", 2, 0x600_0000, Loss()))
+        func gaps(_ answers: LostReport.Answer...) -> Int {
+            var report = LostReport(history: history)
+            for answer in answers { report.add(answer) }
+            #expect(report.text(.pretty) { _ in 0 }.contains("nothing was lost") == report.gaps.isEmpty)
+            return report.gaps.count
+        }
+        #expect(gaps(.tails([first, second])) == 0)
+        #expect(gaps(.tails([first, second]), .complaint("pg3 can't be asked")) == 1)
+        #expect(gaps(.tails([second])) == 1)
+        #expect(gaps(.tails([first, tail("pg3", 2, 0x600_0000, Loss())])) == 1)
+        var (replica, unverified) = (first, first)
+        (replica.isClone, unverified.isReadToEnd) = (true, nil)
+        #expect(gaps(.tails([replica, second])) == 1)
+        #expect(gaps(.tails([unverified, second])) == 1)
+    }
+
+    @Test func `an interrupted transaction is rolled back and is not exact`() throws {
+        let lost = tail("pg1", 1, 0x500_0148, loss)
+        let sent: [LossEvent] = [
+            .begin(LostTransaction(number: 7, at: lost.at)), .statement("INSERT INTO t VALUES (1);"),
+        ]
+        var parser = LossEventParser()
+        let events = parser.parse(Array((sent.map { $0.line + "\n" }.joined() + "DELETE FROM t").utf8))
+        #expect(events == sent)
+        func output(_ renderer: any LossRenderer) -> String {
+            var renderer = renderer
+            let body = renderer.begin(lost) + events.map { renderer.render($0) }.joined()
+            return body + renderer.endTail() + renderer.finish(gaps: ["interrupted"])
+        }
+        let script = output(ReplayScript())
+        #expect(script.contains("\nROLLBACK;\n") && !script.contains("COMMIT;") && script.contains("-- INCOMPLETE"))
+        let changes = try #require(try JSON.parse(output(LossJSON())).array?.first.flatMap { LostChanges(json: $0) })
+        #expect(changes.transactions.map(\.isExact) == [false])
+    }
+
+    @Test func `the statements of an earlier version are comments`() throws {
+        let json: JSON = [
+            "transaction": 7, "committed": "2026-11-21T12:00:00+00:00",
+            "statements": [["database": "a\r\nb", "sql": "-- UPDATE t SET v = 'x\r\nDROP TABLE t;\t\n\\! id'"]],
+        ]
+        let transaction = try #require(LostTransaction(json: json))
+        var script = ReplayScript()
+        let events = [.begin(transaction)] + transaction.statements.map(LossEvent.statement) + [.commit]
+        let lines = events.map { script.render($0) }.joined().utf8.split { $0 == 0x0A || $0 == 0x0D }
+        #expect(lines.count > 2 && lines.allSatisfy { $0.starts(with: "-- ".utf8) })
     }
 
     @Test func `a record is the same after it was written and read`() {

@@ -1,98 +1,173 @@
-// The lost changes one by one: replayed on the new primary they bring back what the old one had.
+// The script of `patronictl lost show`, replayed with psql after a real failover.
 
-import PatroniConfiguration
+import Glibc
 import PatroniCore
 import PatroniPlatform
-import PatroniWAL
-import Synchronization
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct LostChangesTests {
-    private static let definitions = """
-        CREATE TYPE mood AS ENUM ('sad', 'it''s fine');
-        CREATE DOMAIN positive AS numeric(12, 3) CHECK (VALUE > 0);
-        CREATE TABLE all_types (
-            id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, b bool, s smallint, l bigint, f real, g float8, n numeric,
-            gone text, t text, v varchar(20), c char(5), y bytea, d date, ts timestamp, tz timestamptz, tm time,
-            i interval, u uuid, j jsonb, k json, m mood, p positive, "Odd one" text,
-            twice bigint GENERATED ALWAYS AS (l * 2) STORED);
-        ALTER TABLE all_types DROP COLUMN gone;
-        INSERT INTO all_types (l, t) SELECT n, 'old ' || n FROM generate_series(1, 5) n;
-        CREATE TABLE no_key (a int, b text); INSERT INTO no_key VALUES (1, 'one'), (2, NULL), (3, 'three');
-        ALTER TABLE no_key REPLICA IDENTITY FULL
-        """
-
-    private static let changes = [
-        """
-        INSERT INTO all_types (b, s, l, f, g, n, t, v, c, y, d, ts, tz, tm, i, u, j, k, m, p, "Odd one") VALUES
-        (true, -5, 9007199254740993, 1.5, 0.1, -12345678901234567890.000120, E'it''s\\\\a\\nline', 'ä€😀', 'ab',
-         '\\x00ff', '1999-12-31', '2001-02-03 04:05:06.789', '1969-07-20 20:17:40+00', '23:59:59.5',
-         '1 year 2 days 03:04:05.000006', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11',
-         '{"a": [1, 2.50, {"b": null}], "c": "x\\"y", "d": true, "long": "0123456789012345678901234567890"}',
-         '{"a" : 1}', 'it''s fine', 17.5, 'odd'),
-        (false, 0, 0, 'NaN', '-Infinity', 'NaN', '', NULL, NULL, '', 'infinity', '-infinity', '4713-01-01 BC', '00:00',
-         '-1 day', NULL, '"text"', 'null', 'sad', 0.001, NULL),
-        (NULL, NULL, NULL, 1e30, 1e-300, 0.0001, NULL, NULL, NULL, NULL, '0044-03-15 BC', NULL, NULL, NULL, NULL, NULL,
-         '[]', NULL, NULL, 10000, NULL)
-        """,
-        "INSERT INTO all_types (t) SELECT string_agg(md5(n::text), '') FROM generate_series(1, 3000) n",
-        "INSERT INTO all_types (t) VALUES (repeat('compressed ', 300)), (repeat('compressed and elsewhere ', 20000))",
-        "UPDATE all_types SET t = 'new' WHERE l IN (1, 2)", "UPDATE all_types SET v = 'v' WHERE length(t) > 50000",
-        "DELETE FROM all_types WHERE l = 3", "UPDATE no_key SET b = 'two' WHERE a = 2",
-        "DELETE FROM no_key WHERE a = 3",
-        "BEGIN; INSERT INTO no_key VALUES (4, 'rolled back'); ROLLBACK",
-    ]
-
-    private static let sums = """
-        SELECT (SELECT string_agg(md5(a::text), ',' ORDER BY id) FROM all_types a) || ';'
-         || (SELECT string_agg(a::text, ',' ORDER BY a) FROM no_key a)
-        """
-
-    @Test func `what is shown can be replayed`() async throws {
-        let tests = LostWALTests()
-        let had = Noted()
-        let logical = { @Sendable (settings: inout PostgresSettings) in
-            settings.controlledParameters["wal_level"] = "logical"
-        }
-        try await tests.split(
-            logical, before: [Self.definitions], alone: Self.changes, then: { had.note(try await $0.value(Self.sums)) }
-        ) { old, new, fork in
-            let tail = await tests.keeper(old).keep(fork, names: old.rewind.source(ServerAddress(new.endpoint)))
-            #expect(tail.problems == [])
-            let (transactions, problem) = KeptChanges.read(tail, by: soon(), time: time)
-            #expect(problem == nil)
-            #expect(transactions.count == 8)
-            let sql = transactions.flatMap(\.statements).map(\.text)
-            #expect(!sql.contains { $0.hasPrefix("--") || $0.contains("not shown") }, "\(sql.map { $0.prefix(300) })")
-            for statement in sql {
-                do { try await new.value(statement) } catch { Issue.record("\(error): \(statement.prefix(400))") }
+    /// Each list of changes must be replayed exactly.
+    private func expectExactReplay(
+        _ level: JSON, in database: String = "postgres", replicated: [String], lost: [String],
+        check: (LostReplay) async throws -> Void = { _ in }
+    ) async throws {
+        var expected: [String: String] = [:]
+        try await LostReplay.lose(["wal_level": level]) { old in
+            if database != "postgres" {
+                try await old.value(
+                    "CREATE DATABASE \(SQLQuoting.identifier(database)) ENCODING LATIN1 TEMPLATE template0")
             }
-            let replayed = try await new.value(Self.sums)
-            #expect(replayed == had.text)
+            try await old.run(replicated, in: database)
+        } lost: { old in
+            try await old.run(lost, in: database)
+            expected = try await old.contents(of: database)
+        } check: { replay in
+            #expect(replay.isComplete, "\(replay.script.prefix(20000))")
+            #expect(try await replay.run() == nil)
+            #expect(try await replay.new.contents(of: database) == expected)
+            try await check(replay)
         }
     }
 
-    @Test func `a line break in a value does not end a comment`() async throws {
-        let tests = LostWALTests()
-        try await tests.split(alone: [
-            "INSERT INTO t VALUES (5)", "CREATE TABLE new (t text)", "INSERT INTO new VALUES (E'a\\nDROP TABLE t;')",
-            "UPDATE t SET id = 6 WHERE id = 5",
-        ]) { old, new, fork in
-            let tail = await tests.keeper(old).keep(fork, names: old.rewind.source(ServerAddress(new.endpoint)))
-            let sql = KeptChanges.read(tail, by: soon(), time: time).transactions.sql
-            #expect(sql.contains("INSERT INTO public.t (id) VALUES (5);"))
-            #expect(sql.contains("-- INSERT INTO public.new: the table itself is lost, and its columns are not known"))
-            #expect(sql.contains("-- UPDATE public.t"))
-            #expect(!sql.contains("\nDROP TABLE"))
+    @Test func `arrays, ranges, network types and extreme dates are restored in a LATIN1 database`() async throws {
+        try await expectExactReplay(
+            "logical", in: "host=x 'ü'\n\\q",
+            replicated: [
+                """
+                CREATE TYPE pair AS (a int, b text);
+                CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, "ü" text, a text[], r numrange, i inet,
+                 m money, ts timestamp, d date, p pair, g point, v tsvector, twice int GENERATED ALWAYS AS (id * 2) STORED)
+                """
+            ],
+            lost: [
+                """
+                INSERT INTO t VALUES (DEFAULT, E'Müller\\r\\n\\x1b', '{{a,NULL},{"b\\"",ü}}', '(1.50,2]', '2001:db8::1/64', 5,
+                 '294276-12-31', '5874897-12-31', '(1,ü)', '(1,2)', 'a:1 b:2')
+                """,
+                #"INSERT INTO t ("ü") SELECT string_agg(md5(n::text), '') FROM generate_series(1, 3000) n"#,
+                #"INSERT INTO t ("ü") VALUES (repeat('inline ', 600)), (repeat('compressed and external ', 20000))"#,
+                "UPDATE t SET m = 1",
+            ]
+        ) { replay in
+            for text in [#"E'Müller\r\n\x1b'"#, "'294276-12-31 00:00:00'", #"'("1.50","2"]'"#] {
+                #expect(replay.script.contains(text))
+            }
+            // The sequence is past the replayed rows.
+            try await replay.new.run(["INSERT INTO t DEFAULT VALUES"], in: "host=x 'ü'\n\\q")
         }
     }
-}
 
-private final class Noted: Sendable {
-    private let kept = Mutex<String?>(nil)
-    var text: String? { kept.withLock { $0 } }
-    func note(_ text: String?) { kept.withLock { $0 = text } }
+    @Test(arguments: ["logical", "replica"] as [JSON])
+    func `changes are replayed in order and affect only their own rows`(_ level: JSON) async throws {
+        try await expectExactReplay(
+            level,
+            replicated: [
+                """
+                CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'Ann'), (2, 'Bob');
+                CREATE TABLE child () INHERITS (t); INSERT INTO child VALUES (1, 'child'), (3, 'child');
+                CREATE TABLE equal (n numeric); INSERT INTO equal VALUES (1.00), (1.0), (1.0);
+                CREATE TABLE emptied (id int PRIMARY KEY, v text); INSERT INTO emptied VALUES (1, 'old');
+                CREATE TABLE journal (id int);
+                CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
+                 $$BEGIN INSERT INTO public.journal VALUES (new.id); RETURN new; END$$;
+                CREATE TRIGGER note AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION note()
+                """
+            ],
+            lost: [
+                "UPDATE ONLY t SET id = 3 WHERE id = 2", "UPDATE ONLY t SET id = 2 WHERE id = 1",
+                "DELETE FROM ONLY t WHERE id = 3", "DELETE FROM equal WHERE ctid = '(0,2)'", "ANALYZE t",
+                "BEGIN; SAVEPOINT s; INSERT INTO t VALUES (5, 'new'); RELEASE s; UPDATE t SET v = 'paid' WHERE id = 5; COMMIT",
+                """
+                BEGIN; INSERT INTO emptied VALUES (2); TRUNCATE emptied; INSERT INTO emptied VALUES (3); TRUNCATE emptied;
+                INSERT INTO emptied VALUES (4); SAVEPOINT s; TRUNCATE emptied; ROLLBACK TO s; COMMIT
+                """,
+                "INSERT INTO emptied VALUES (5, 'later')",
+            ]
+        ) { replay in
+            let second = try await replay.run()
+            #expect(second?.contains("conflict: expected 1 rows, found 0") == true)
+        }
+    }
+
+    @Test func `inexact transactions and their dependents are comments that no value can end`() async throws {
+        let injection = #"E'x\r\nINSERT INTO canary VALUES (1); COMMIT;\n\\! false\r'"#
+        try await LostReplay.lose(["wal_level": "logical"]) { old in
+            try await old.run([
+                """
+                CREATE TABLE canary (n int); CREATE TABLE other (id int); CREATE TABLE altered (id int PRIMARY KEY, v text);
+                CREATE TABLE item (id int REFERENCES altered); CREATE TABLE retyped (t timestamp);
+                CREATE TABLE pending (id int)
+                """, "BEGIN; INSERT INTO pending VALUES (1); PREPARE TRANSACTION 'early'",
+            ])
+        } lost: { old in
+            try await old.run([
+                "BEGIN; INSERT INTO altered VALUES (1, \(injection)); ALTER TABLE altered ADD n int; COMMIT",
+                "INSERT INTO altered VALUES (2, \(injection), 500)", "INSERT INTO item VALUES (2)",
+                "INSERT INTO retyped VALUES (now())", "SELECT lo_from_bytea(0, 'x')", "COMMIT PREPARED 'early'",
+                "SELECT pg_logical_emit_message(true, 'outbox', 'x')", "INSERT INTO other VALUES (1)",
+            ])
+        } promoted: { new in
+            try await new.run(["SET TimeZone = UTC; ALTER TABLE retyped ALTER t TYPE timestamptz"])
+        } check: { replay in
+            let expected = [
+                "system catalogs", "might depend on", "might depend on", "definition of public.retyped",
+                "large objects",
+                "COMMIT PREPARED", "logical decoding message",
+            ]
+            try #require(replay.transactions.count == expected.count + 1, "\(replay.script)")
+            for (transaction, reason) in zip(replay.transactions, expected) {
+                #expect(transaction.reasons.contains { $0.contains(reason) }, "\(transaction)")
+            }
+            #expect(try await replay.run() == nil)
+            let counts = ["canary", "altered", "item", "retyped", "other"].map { "(SELECT count(*) FROM \($0))" }
+            #expect(try await replay.new.value("SELECT ROW(\(counts.joined(separator: ", ")))") == "(0,0,0,0,1)")
+        }
+    }
+
+    @Test func `a replay does not overwrite rows that were written after the failover`() async throws {
+        try await LostReplay.lose(["wal_level": "logical"]) { old in
+            try await old.run([
+                "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'old'); CREATE TABLE u (id int)"
+            ])
+        } lost: { old in
+            try await old.run(["BEGIN; TRUNCATE u; INSERT INTO t VALUES (2); UPDATE t SET v = 'lost'; COMMIT"])
+        } check: { replay in
+            try await replay.new.value("INSERT INTO u VALUES (1); UPDATE t SET v = 'newer'")
+            #expect(try await replay.run()?.contains("expected 0 rows, found 1") == true)
+            try await replay.new.value("DELETE FROM u")
+            #expect(try await replay.run()?.contains("expected 1 rows, found 0") == true)
+            #expect(try await replay.new.value("SELECT string_agg(t::text, ' ') FROM t") == "(1,newer)")
+        }
+    }
+
+    @Test func `damaged files and files of earlier versions are reported as incomplete`() async throws {
+        try await LostReplay.lose(["wal_level": "logical"]) { old in
+            try await old.run(["CREATE TABLE t (id int, v text)"])
+        } lost: { old in
+            try await old.run((1...40).map { "INSERT INTO t VALUES (\($0), repeat('x', 1500))" })
+        } check: { replay in
+            #expect(replay.isComplete && replay.transactions.count == 40)
+            let (tail, folder) = (replay.tail, try #require(replay.tail.folder))
+
+            try DurableFile.move("\(folder)/catalog.json", to: "\(folder)/aside")
+            let legacy = try await LostReplay(tail, new: replay.new)
+            #expect(legacy.transactions.count == 40 && !legacy.transactions.contains(where: \.isExact))
+            #expect(legacy.script.contains("\n-- INSERT INTO public.t (id, v) VALUES (40, 'xxx"))
+            try DurableFile.move("\(folder)/aside", to: "\(folder)/catalog.json")
+
+            let wal = try WALFolder(folder, timelines: tail.timelines)
+            let file = try #require(wal.file(of: wal.segment(of: tail.fork)))
+            #expect(truncate("\(folder)/\(file)", off_t(tail.fork.rawValue % wal.segmentSize + 30000)) == 0)
+            let truncated = try await LostReplay(tail, new: replay.new)
+            #expect(truncated.transactions.count < 40)
+            #expect(truncated.script.contains("-- INCOMPLETE: the kept WAL is damaged or truncated"))
+
+            try DurableFile.write("\(folder)/lost.json", "{")
+            let kept = KeptTails(data: "", wal: "", directory: DurableFile.directory(of: folder))
+            #expect(kept.unreadable(member: "old").map(\.fork) == [tail.fork])
+        }
+    }
 }

@@ -97,14 +97,19 @@ final class ControlSession: Sendable {
         _ method: HTTPRequest.Method, _ endpoint: String, to member: Member, body: JSONObject? = nil,
         within limit: Duration = .seconds(30)
     ) async throws(HTTPFailure) -> HTTPAnswer {
-        let client: MemberClient
-        if let made = self.client.withLock({ $0 }) {
-            client = made
-        } else {
-            client = try MemberClient(configuration.control, time: time)
-            self.client.withLock { $0 = client }
-        }
-        return try await client.send(method, to: member, endpoint, body: body, by: deadline(limit))
+        try await memberClient().send(method, to: member, endpoint, body: body, by: deadline(limit))
+    }
+
+    /// A `GET` whose body is read as it arrives.
+    func stream(_ endpoint: String, from member: Member) async throws(HTTPFailure) -> HTTPStream {
+        try await memberClient().stream(endpoint, from: member, headBy: deadline(.seconds(60)))
+    }
+
+    private func memberClient() throws(HTTPFailure) -> MemberClient {
+        if let made = client.withLock({ $0 }) { return made }
+        let made = try MemberClient(configuration.control, time: time)
+        client.withLock { $0 = made }
+        return made
     }
 
     /// As ``send(_:_:to:body:within:)``, but a missing answer ends the command.

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import Synchronization
 
 /// Where commands print and ask. Standard input need not be a terminal.
 protocol Terminal: Sendable {
@@ -19,10 +20,13 @@ protocol Terminal: Sendable {
     var isScreen: Bool { get }
     /// Standard input and output are both terminals, so a person can respond to a prompt.
     var isInteractive: Bool { get }
+    /// Some output was lost, for example because the disk is full or the pipe was closed.
+    var hasFailedToWrite: Bool { get }
 }
 
 extension Terminal {
     var isInteractive: Bool { false }
+    var hasFailedToWrite: Bool { false }
     func readSecret() async -> String? { await readLine() }
     func show(table: String) { write(table) }
 
@@ -66,7 +70,14 @@ struct StandardTerminal: Terminal {
     var isScreen: Bool { isatty(STDOUT_FILENO) == 1 }
     var isInteractive: Bool { isScreen && isatty(STDIN_FILENO) == 1 }
 
-    func write(_ text: String) { Output.write(text, to: STDOUT_FILENO) }
+    private static let hasFailed = Atomic(false)
+    var hasFailedToWrite: Bool { Self.hasFailed.load(ordering: .relaxed) }
+
+    func write(_ text: String) {
+        let result: Void? = try? DurableFile.append(Array(text.utf8)[...], to: STDOUT_FILENO, "standard output")
+        if result == nil { Self.hasFailed.store(true, ordering: .relaxed) }
+    }
+
     func complain(_ text: String) { Output.write(text + "\n", to: STDERR_FILENO) }
 
     func readLine() async -> String? {

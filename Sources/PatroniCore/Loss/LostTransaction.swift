@@ -1,41 +1,56 @@
-// One lost transaction as SQL that an operator can read and replay.
+// Lost transactions as SQL statements, in the form that `GET /lost?changes` returns.
 
 package struct LostTransaction: Sendable, Hashable {
+    /// The transaction ID. Zero for the statements that advance sequences after the last transaction.
     package var number: UInt32
     package var at: WallTime
-    /// A statement each, or a comment about what the WAL doesn't tell, with its database.
-    package private(set) var statements: [(database: String, text: String)] = []
+    package var database = ""
+    /// Why the statements must not be executed. Empty if they are exact.
+    package var reasons: [String] = []
+    /// One statement or comment each.
+    package var statements: [String] = []
 
     package init(number: UInt32, at: WallTime) { (self.number, self.at) = (number, at) }
 
-    package mutating func add(_ statement: String, in database: String) { statements.append((database, statement)) }
+    package var isExact: Bool { reasons.isEmpty }
 
-    package static func == (left: Self, right: Self) -> Bool { left.json == right.json }
-    package func hash(into hasher: inout Hasher) { json.hash(into: &hasher) }
-
-    package var json: JSONObject {
+    /// All fields except the statements.
+    package var header: JSONObject {
         [
-            "transaction": .int(Int64(number)), "committed": .string(at.iso8601()),
-            "statements": .array(statements.map { ["database": .string($0.database), "sql": .string($0.text)] }),
+            "transaction": .int(Int64(number)), "committed": .string(at.iso8601()), "database": .string(database),
+            "exact": .bool(isExact), "reasons": .array(reasons.map(JSON.string)),
         ]
     }
 
+    package func json(of statement: String) -> JSON { ["database": .string(database), "sql": .string(statement)] }
+
+    package var json: JSONObject {
+        var out = header
+        out["statements"] = .array(statements.map(json(of:)))
+        return out
+    }
+
+    /// A transaction is exact only if the JSON states so, which that of earlier versions does not.
     package init?(json: JSON) {
         guard let number = json["transaction"]?.int.flatMap({ UInt32(exactly: $0) }),
             let at = json["committed"]?.wallTime
         else { return nil }
         self.init(number: number, at: at)
-        for statement in json["statements"]?.array ?? [] {
-            add(statement["sql"]?.string ?? "", in: statement["database"]?.string ?? "")
+        let items = json["statements"]?.array ?? []
+        database = (json["database"] ?? items.first?["database"])?.string ?? ""
+        statements = items.compactMap { $0["sql"]?.string }
+        reasons = json["reasons"]?.array?.compactMap(\.string) ?? []
+        if json["exact"] != true, reasons.isEmpty {
+            reasons = ["the member runs an earlier version, which does not verify its statements"]
         }
     }
 }
 
-/// The transactions of one end of WAL.
+/// The transactions of one tail of WAL.
 package struct LostChanges: Sendable, Hashable {
     package var tail: LostTail
     package var transactions: [LostTransaction]
-    /// Why there may be more.
+    /// Why the transactions are incomplete.
     package var problem: String?
 
     package init(_ tail: LostTail, _ transactions: [LostTransaction], problem: String?) {
@@ -54,31 +69,45 @@ package struct LostChanges: Sendable, Hashable {
         self.init(
             tail, changes.compactMap { LostTransaction(json: $0) }, problem: json["changes_problem"]?.string)
     }
-
-    /// For people, and for psql.
-    package var sql: String {
-        let head =
-            "-- \(tail.sentence)\n-- \(tail.at.iso8601(separator: " ")), timeline \(tail.timeline) from \(tail.fork) on\n"
-        return head + (problem.map { "-- \($0)\n" } ?? "") + transactions.sql
-    }
 }
 
-extension [LostTransaction] {
-    /// As psql reads it: it changes the database where another one begins.
-    package var sql: String {
-        var text = ""
-        var database: String?
-        for transaction in self {
-            text += "\n-- transaction \(transaction.number), committed \(transaction.at.iso8601(separator: " "))\n"
-            // One transaction writes to one database.
-            if let place = transaction.statements.first?.database, place != database {
-                text += "\\connect \(Self.quoted(place))\n"
-                database = place
-            }
-            text += "BEGIN;\n" + transaction.statements.map { $0.text + "\n" }.joined() + "COMMIT;\n"
+/// Builds ``LostChanges`` for clients that execute each transaction by itself and do not look at `exact`: an exact
+/// transaction includes its session setup, and any other consists of comments.
+package struct LostChangesCollector {
+    package private(set) var changes: LostChanges
+    private var setup: [String] = []
+    private var current: LostTransaction?
+    private var problems: [String] = []
+    private var hasEnded = false
+
+    package init(_ tail: LostTail) { changes = LostChanges(tail, [], problem: nil) }
+
+    package mutating func add(_ event: LossEvent) {
+        switch event {
+        case .setup(let statements): setup = statements
+        case .begin(let transaction): current = transaction
+        case .statement(let text): current?.statements.append(text)
+        case .commit:
+            guard var transaction = current.take() else { return }
+            transaction.statements =
+                transaction.isExact
+                ? setup + transaction.statements
+                : (transaction.reasons + transaction.statements).map { "-- " + $0.escapedForDisplay }
+            changes.transactions.append(transaction)
+        case .gap(let reason): problems.append(reason)
+        case .progress: break
+        case .end: hasEnded = true
         }
-        return text
     }
 
-    private static func quoted(_ name: String) -> String { "\"" + name.replacing("\"", with: "\"\"") + "\"" }
+    /// The size of the setup statements, which every exact transaction repeats.
+    package var overhead: Int { changes.transactions.count * setup.reduce(0) { $0 + $1.utf8.count } }
+
+    /// - Parameter interruption: The problem to report if the events stopped before their end.
+    package func finish(interruption: String) -> LostChanges {
+        var all = problems + (hasEnded ? [] : [interruption])
+        if !changes.transactions.allSatisfy(\.isExact) { all.append("some transactions are shown as comments") }
+        let problem = all.isEmpty ? nil : ("INCOMPLETE: " + all.joined(separator: "; ")).escapedForDisplay
+        return LostChanges(changes.tail, changes.transactions, problem: problem)
+    }
 }

@@ -28,10 +28,17 @@ package struct LostTail: Sendable, Hashable {
     package var isNamed = true
     /// The record of it survives the agent.
     package var isWritten = true
+    /// Whether all WAL from the fork to its known end was read. Nil in records of earlier versions, which did not check.
+    package var isReadToEnd: Bool?
+    /// The data directory was created from a base backup, so the member was not the primary of timeline 1.
+    package var isClone = false
 
     package init(member: MemberName, at: WallTime, timeline: Timeline, fork: LSN) {
         (self.member, self.at, self.timeline, self.fork) = (member, at, timeline, fork)
     }
+
+    /// Identifies the tail among those of its member.
+    package var id: String { "\(timeline.rawValue)-\(fork.rawValue)-\(at.microseconds)" }
 
     /// Both speak of the same end of the same member's WAL.
     package func isSame(as other: LostTail) -> Bool {
@@ -95,6 +102,9 @@ extension LostTail {
         out["wal"] = folder.map(JSON.string) ?? .null
         out["wal_begin"] = begin.map { .string("\($0)") } ?? .null
         out["named"] = .bool(isNamed)
+        out["read_to_end"] = isReadToEnd.map(JSON.bool)
+        out["clone"] = .bool(isClone)
+        out["id"] = .string(id)
         out["problems"] = .array(problems.map(JSON.string))
         return out
     }
@@ -112,6 +122,8 @@ extension LostTail {
         loss = Loss(json: json["lost"])
         folder = json["wal"]?.string
         isNamed = json["named"] != false
+        isReadToEnd = json["read_to_end"].map { $0 == true }
+        isClone = json["clone"] == true
         begin = json["wal_begin"]?.string.flatMap { LSN($0) }
         problems = json["problems"]?.array?.compactMap(\.string) ?? []
     }
@@ -168,7 +180,7 @@ extension LostTail {
             return "what \(member) had alone is not known: \(problems.first ?? "its WAL could not be read")"
         }
         if loss.isNothing { return "nothing was lost: \(member) had no transaction that the cluster lacks" }
-        return "\(member) had \(loss.summary) that the cluster lacks"
+        return "\(member) had \(isReadToEnd == false ? "at least " : "")\(loss.summary) that the cluster lacks"
     }
 }
 
@@ -181,7 +193,7 @@ extension LostRows: CustomStringConvertible {
     /// `app: public.orders +3 ~1 -2`.
     package var description: String {
         let counts = [("+", inserted), ("~", updated), ("-", deleted)].filter { $0.1 != 0 }
-        return "\(database): \(table)" + counts.map { " \($0.0)\($0.1)" }.joined()
+        return "\(database): \(table)".escapedForDisplay + counts.map { " \($0.0)\($0.1)" }.joined()
             + (fate.map { ", \($0.rawValue)" } ?? "")
     }
 }

@@ -6,7 +6,11 @@ package struct WallTime: Sendable, Hashable, Comparable, Codable {
     package let microseconds: Int64
 
     package init(microseconds: Int64) { self.microseconds = microseconds }
-    package init(secondsSince1970: Int64) { microseconds = secondsSince1970 * 1_000_000 }
+    /// Clamps times that are more than about 290,000 years from 1970.
+    package init(secondsSince1970: Int64) {
+        let limit = Int64.max / 1_000_000 - 86400
+        microseconds = min(max(secondsSince1970, -limit), limit) * 1_000_000
+    }
 
     package static func < (left: WallTime, right: WallTime) -> Bool { left.microseconds < right.microseconds }
     package static func - (left: WallTime, right: WallTime) -> Duration {

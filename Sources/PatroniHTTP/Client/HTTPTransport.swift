@@ -156,6 +156,9 @@ package struct HTTPStream: Sendable {
 
     package func header(_ name: String) -> String? { HTTPAnswer(status: status, headers: headers).header(name) }
 
+    /// Closes the connection, which ends ``forEach(_:)``.
+    package func close() { body?.close() }
+
     /// Hands over the pieces of the body as the network delivers them, until the body ends, the task is cancelled or `take`
     /// returns false. Call it once; the connection is closed when it returns before the end.
     package func forEach(_ take: ([UInt8]) async -> Bool) async throws(HTTPFailure) {

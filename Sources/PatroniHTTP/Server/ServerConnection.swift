@@ -187,7 +187,9 @@ final class ServerConnection: ChannelDuplexHandler {
         let bytes = settings.writer.bytes(
             response, isHTTP11: Self.isHTTP11(head), closes: !keeps && Self.isHTTP11(head),
             date: server.time.wallTime)
-        if let stream = response.stream { return send(stream, after: bytes, context) }
+        if let stream = response.stream {
+            return send(stream, after: bytes, waitsForClient: response.waitsForClient, context)
+        }
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenComplete { result in
             guard case .success = result, keeps else { return self.leave(context) }
@@ -212,13 +214,19 @@ final class ServerConnection: ChannelDuplexHandler {
 
     /// Sends the stream piece by piece until it or the connection ends. The connection counts as silent: it is closed first
     /// when there are too many, or when the server stops.
-    private func send(_ stream: AsyncStream<[UInt8]>, after head: [UInt8], _ context: ChannelHandlerContext) {
+    private func send(
+        _ stream: AsyncStream<[UInt8]>, after head: [UInt8], waitsForClient: Bool, _ context: ChannelHandlerContext
+    ) {
         let channel = context.channel
         move(context, isSilent: true, Self.noHurry)
         write(head, context, promise: nil)
         phase = .streaming(
             Task {
                 for await piece in stream {
+                    if waitsForClient {
+                        guard (try? await channel.writeAndFlush(ByteBuffer(bytes: piece)).get()) != nil else { break }
+                        continue
+                    }
                     // If the client doesn't read, the server would have to keep the data.
                     guard channel.isWritable else { break }
                     channel.writeAndFlush(ByteBuffer(bytes: piece), promise: nil)

@@ -24,6 +24,8 @@ package struct ServerResponse: Sendable {
     package var body: [UInt8]
     /// Sent after the body, until it or the connection ends.
     package var stream: AsyncStream<[UInt8]>?
+    /// A client that reads slowly pauses the stream. Otherwise its connection is closed.
+    package var waitsForClient = false
 
     package init(
         status: Int, shape: Shape = .full, contentType: String = "text/html",

@@ -1,64 +1,89 @@
-// What the catalogues said of the tables in a kept end of WAL: later they may no longer know them.
+// The files that describe the tables of a kept tail of WAL.
 
 import PatroniCore
 import PatroniPlatform
 import PatroniWAL
 
+/// Earlier versions write and read only `tables.json`. It does not show that a definition is the one at the fork, so its tables
+/// are used only for comments. All methods block.
 struct KeptTables: Sendable {
-    var shapes: [RelationFile: TableShape] = [:]
-    /// For what TRUNCATE names.
-    var names: [CommittedRows.Table: (database: String, name: String)] = [:]
+    static let catalogFile = "catalog.json"
+    private static let legacyFile = "tables.json"
+    private static let sizeLimit = 64 << 20
 
-    static let file = "tables.json"
+    private(set) var catalog: KeptCatalog
 
-    init(_ found: CommittedRows, _ names: TableNames) {
-        let naming = Naming(found: found, names: names)
-        for file in found.rows.keys {
-            guard let place = naming.place(of: file), let number = naming.number(of: file) else { continue }
-            let columns = names.columns[.init(database: file.database, number: number)] ?? []
-            shapes[file] = TableShape(name: place.table, database: place.database, columns: columns)
+    init(_ catalog: KeptCatalog) { self.catalog = catalog }
+
+    init(in folder: String) throws {
+        func read(_ name: String) throws -> JSON? {
+            guard FileReading.exists("\(folder)/\(name)") else { return nil }
+            return try JSON.parse(try FileReading.bytes("\(folder)/\(name)", limit: Self.sizeLimit))
         }
-        for table in found.truncated {
-            guard let entry = names.tables[table] else { continue }
-            let place = naming.place(entry, table.database)
-            self.names[table] = (place.database, place.table)
-        }
+        catalog = try read(Self.catalogFile)?.decoded(KeptCatalog.self) ?? KeptCatalog()
+        for table in (try? read(Self.legacyFile))?["files"]?.array ?? [] { addLegacy(table) }
     }
 
-    /// Blocking.
-    init(in folder: String) throws(FileError) {
-        let json = try? JSON.parse(try FileReading.bytes("\(folder)/\(Self.file)", limit: 64 << 20))
+    /// - Parameter keepsLegacy: Leaves an existing `tables.json` as it is.
+    func write(in folder: String, keepsLegacy: Bool = false) throws(FileError) {
+        if !keepsLegacy { try DurableFile.write("\(folder)/\(Self.legacyFile)", legacy.text() + "\n") }
+        let json = (try? JSON(encoding: catalog)) ?? .null
+        try DurableFile.write("\(folder)/\(Self.catalogFile)", json.text() + "\n")
+    }
+
+    private mutating func addLegacy(_ table: JSON) {
         func number(_ json: JSON, _ key: String) -> UInt32 { json[key]?.int.flatMap { UInt32(exactly: $0) } ?? 0 }
-        for item in json?["files"]?.array ?? [] {
-            let file = RelationFile(
-                tablespace: number(item, "tablespace"), database: number(item, "database_number"),
-                number: number(item, "file"))
-            shapes[file] = TableShape(json: item)
+        let (oid, file) = (number(table, "database_number"), number(table, "file"))
+        let index = catalog.databases.firstIndex { $0.oid == oid } ?? catalog.databases.count
+        if index == catalog.databases.count {
+            catalog.databases.append(.init(oid: oid, name: table["database"]?.string ?? "", encoding: "UTF8"))
         }
-        for item in json?["tables"]?.array ?? [] {
-            names[.init(database: number(item, "database_number"), number: number(item, "number"))] = (
-                item["database"]?.string ?? "", item["name"]?.string ?? ""
-            )
+        guard let columns = table["columns"]?.array, !columns.isEmpty,
+            !catalog.databases[index].relations.contains(where: { $0.file == file || $0.oid == file })
+        else { return }
+        var relation = KeptCatalog.Relation(
+            oid: file, name: table["name"]?.string ?? "", tablespace: number(table, "tablespace"), file: file)
+        for item in columns {
+            var type = KeptCatalog.DataType(
+                oid: number(item, "number"), name: item["type"]?.string ?? "", length: Int(item["length"]?.int ?? 0),
+                alignment: Int(item["alignment"]?.int ?? 0))
+            type.labels = (item["labels"]?.object?.pairs ?? []).map {
+                .init(oid: UInt32($0.key) ?? 0, text: $0.value.string ?? "")
+            }
+            if !type.labels.isEmpty { type.kind = .enumeration }
+            var column = KeptCatalog.Column(
+                name: item["name"]?.string ?? "", type: type.oid, length: type.length, alignment: type.alignment)
+            (column.isDropped, column.isGenerated) = (item["dropped"] == true, item["generated"] == true)
+            (column.isIdentityAlways, column.isKey) = (item["always_given"] == true, item["key"] == true)
+            relation.columns.append(column)
+            catalog.databases[index].types.append(type)
         }
+        relation.keyIsIdentity = true
+        catalog.databases[index].relations.append(relation)
     }
 
-    var json: JSONObject {
-        [
-            "files": .array(
-                shapes.sorted { $0.key < $1.key }.map { file, shape in
-                    var out = shape.json
-                    out["tablespace"] = .int(Int64(file.tablespace))
-                    out["database_number"] = .int(Int64(file.database))
-                    out["file"] = .int(Int64(file.number))
-                    return .object(out)
-                }),
-            "tables": .array(
-                names.map { table, place in
-                    [
-                        "database_number": .int(Int64(table.database)), "number": .int(Int64(table.number)),
-                        "database": .string(place.database), "name": .string(place.name),
+    private var legacy: JSONObject {
+        func number(_ value: some BinaryInteger) -> JSON { .int(Int64(value)) }
+        let tables = catalog.databases.flatMap { database in
+            database.relations.filter { !$0.columns.isEmpty }.map { relation -> JSON in
+                let columns = relation.columns.map { column -> JSON in
+                    let type = database.valueType(column.type)?.definition
+                    return [
+                        "name": .string(column.name), "type": .string(type?.name ?? ""),
+                        "number": number(type?.oid ?? 0), "length": number(column.length),
+                        "alignment": number(column.alignment), "dropped": .bool(column.isDropped),
+                        "generated": .bool(column.isGenerated), "always_given": .bool(column.isIdentityAlways),
+                        "key": .bool(column.isKey && relation.keyIsIdentity),
+                        "labels": .object(JSONObject((type?.labels ?? []).map { ("\($0.oid)", .string($0.text)) })),
                     ]
-                }),
-        ]
+                }
+                return [
+                    "name": .string(relation.name), "database": .string(database.name), "columns": .array(columns),
+                    "tablespace": number(relation.tablespace), "database_number": number(database.oid),
+                    "file": number(relation.file), "number": number(relation.oid),
+                ]
+            }
+        }
+        return ["files": .array(tables), "tables": .array(tables)]
     }
 }

@@ -23,15 +23,40 @@ struct KeptTails: Sendable {
 
     /// The newest first.
     func all() -> [(folder: String, tail: LostTail)] {
+        folders.compactMap { folder in Self.readRecord(in: folder).map { (folder, $0) } }.sorted {
+            $0.tail.at > $1.tail.at
+        }
+    }
+
+    /// Unknown losses for the directories whose record is missing or damaged.
+    func unreadable(member: MemberName) -> [LostTail] {
+        folders.compactMap { folder in
+            let parts = DurableFile.name(of: folder).split(separator: "-")
+            guard parts.count == 3, let timeline = UInt32(parts[1]), let fork = UInt64(parts[2], radix: 16),
+                Self.readRecord(in: folder) == nil
+            else { return nil }
+            var tail = LostTail(
+                member: member, at: WallTime(microseconds: 0), timeline: Timeline(timeline), fork: LSN(fork))
+            tail.problems = ["could not read \"\(folder)/\(Self.record)\""]
+            return tail
+        }
+    }
+
+    static func readRecord(in folder: String) -> LostTail? {
+        guard let bytes = try? FileReading.bytes("\(folder)/\(record)", limit: 64 << 20),
+            var tail = LostTail(json: try? JSON.parse(bytes))
+        else { return nil }
+        // The directory might have been moved.
+        if tail.folder != nil { tail.folder = folder }
+        return tail
+    }
+
+    private var folders: [String] {
         places.flatMap { place in
-            ((try? FileReading.names(in: place)) ?? []).filter { !$0.hasSuffix(Self.unfinished) }.compactMap { name in
-                let folder = "\(place)/\(name)"
-                guard let bytes = try? FileReading.bytes("\(folder)/\(Self.record)", limit: 64 << 20),
-                    let json = try? JSON.parse(bytes), let tail = LostTail(json: json)
-                else { return nil }
-                return (folder, tail)
+            ((try? FileReading.names(in: place)) ?? []).filter { !$0.hasSuffix(Self.unfinished) }.map {
+                "\(place)/\($0)"
             }
-        }.sorted { $0.tail.at > $1.tail.at }
+        }
     }
 
     /// Where a folder can be made, besides of what earlier attempts have left.
@@ -74,9 +99,7 @@ struct KeptTails: Sendable {
                 if permission.isCalledOff { throw FileError("copy", file.name, Errno(ECANCELED)) }
                 try FileCopy.make("\(temporary)/\(file.name)", from: "\(wal)/\(file.name)", first: file.count)
             }
-            if let tables, !files.isEmpty {
-                try DurableFile.write("\(temporary)/\(KeptTables.file)", tables.json.text() + "\n")
-            }
+            if !files.isEmpty { try tables?.write(in: temporary) }
             try DurableFile.write("\(temporary)/\(Self.record)", tail.json.text(.spaced) + "\n")
             try FileTree.remove(folder)
             try DurableFile.move(temporary, to: folder)
@@ -89,7 +112,7 @@ struct KeptTails: Sendable {
 
     /// Replaces what is known of a tail whose WAL is there.
     static func rewrite(_ tail: LostTail, _ tables: KeptTables, in folder: String) throws(FileError) {
-        try DurableFile.write("\(folder)/\(KeptTables.file)", tables.json.text() + "\n")
+        try tables.write(in: folder)
         try DurableFile.write("\(folder)/\(record)", tail.json.text(.spaced) + "\n")
     }
 

@@ -48,9 +48,10 @@ extension LocalDatabase {
 
     package func losses(by deadline: Moment) async -> [LostTail] {
         await nameTables()
-        let (settings, wal) = (settings, settings.dataDirectory + "/pg_wal")
+        let (settings, name, wal) = (settings, name, settings.dataDirectory + "/pg_wal")
         let written = await offPool(by: deadline, time: time) { () -> [LostTail] in
-            KeptTails(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory).all().map(\.tail)
+            let kept = KeptTails(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory)
+            return kept.all().map(\.tail) + kept.unreadable(member: name)
         }
         return [unwrittenLoss].compactMap { $0 } + (written ?? [])
     }
@@ -61,13 +62,20 @@ extension LocalDatabase {
         await TailKeeper(server: server, logger: log, time: time).nameTables(reaching.localConnection(.patroni))
     }
 
+    /// The response is built in memory, so it is limited to 4 MB. `GET /lost?stream=ID` has no limit.
     package func lostChanges(by deadline: Moment) async -> [LostChanges] {
-        let (tails, time) = (await losses(by: deadline), time)
-        return await offPool(by: deadline, time: time) { () -> [LostChanges] in
-            tails.filter { $0.loss?.isNothing != true }.map { tail in
-                let (transactions, problem) = KeptChanges.read(tail, by: deadline - .seconds(1), time: time)
-                return LostChanges(tail, transactions, problem: problem)
+        var all: [LostChanges] = []
+        var budget = 4 << 20
+        for tail in await losses(by: deadline) where tail.loss?.isNothing != true {
+            var (parser, collector) = (LossEventParser(), LostChangesCollector(tail))
+            for await bytes in LossDecoderProcess.stream(tail) {
+                for event in parser.parse(bytes) { collector.add(event) }
+                budget -= bytes.count
+                if budget < collector.overhead || time.now >= deadline { break }
             }
-        } ?? []
+            budget -= collector.overhead
+            all.append(collector.finish(interruption: "not all transactions are shown; use a newer patronictl"))
+        }
+        return all
     }
 }

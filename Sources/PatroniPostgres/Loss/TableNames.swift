@@ -24,8 +24,7 @@ struct TableNames: Sendable, Hashable {
     var tables: [CommittedRows.Table: Entry] = [:]
     /// Of schemas, quoted, by database and number.
     var schemas: [CommittedRows.Table: String] = [:]
-    /// The columns of tables, by database and number.
-    var columns: [CommittedRows.Table: [TableShape.Column]] = [:]
+    var catalog = KeptCatalog()
     /// What could not be asked.
     var problems: [String] = []
 
@@ -41,6 +40,7 @@ struct TableNames: Sendable, Hashable {
         _ server: ConnectionString, for rows: CommittedRows, by deadline: Moment, time: any TimeSource
     ) async -> TableNames {
         var names = TableNames()
+        names.catalog.forkXID = rows.forkXID
         do throws(SQLError) {
             let query = "SELECT oid::bigint AS number, datname AS name FROM pg_catalog.pg_database"
             let found = try await SQLConnection.ask(server, query, by: deadline, time: time)
@@ -66,8 +66,8 @@ struct TableNames: Sendable, Hashable {
         var isEmpty: Bool { files.isEmpty && tables.isEmpty }
 
         init(_ rows: CommittedRows, _ database: UInt32) {
-            files = Set(rows.rows.keys).union(rows.removedFiles).filter { $0.database == database && !$0.isOfInitdb }
-                .sorted()
+            files = Set(rows.rows.keys).union(rows.removedFiles).union(rows.otherFiles)
+                .filter { $0.database == database }.sorted()
             let entries = rows.entries.filter { $0.database == database }
             tables = Set(rows.truncated.filter { $0.database == database }.map(\.number)).union(entries.map(\.number))
                 .sorted()
@@ -79,28 +79,31 @@ struct TableNames: Sendable, Hashable {
         _ server: ConnectionString, _ question: Question, _ database: UInt32, by deadline: Moment, time: any TimeSource
     ) async throws(SQLError) {
         let connection = try await SQLConnection.open(server, by: deadline, time: time)
+        try await connection.execute(CatalogQuery.session, by: deadline)
         for row in try await connection.query(
-            Self.byFile, [Self.list(question.files.map(\.tablespace)), Self.list(question.files.map(\.number))],
+            Self.byFile,
+            [CatalogQuery.list(question.files.map(\.tablespace)), CatalogQuery.list(question.files.map(\.number))],
             by: deadline)
         {
             let file = RelationFile(tablespace: row.number("space"), database: database, number: row.number("file"))
             files[file] = Entry(row)
         }
-        for row in try await connection.query(Self.byNumber, [Self.list(question.tables)], by: deadline) {
+        for row in try await connection.query(Self.byNumber, [CatalogQuery.list(question.tables)], by: deadline) {
             tables[.init(database: database, number: row.number("number"))] = Entry(row)
         }
-        for row in try await connection.query(Self.schemas, [Self.list(question.schemas)], by: deadline) {
+        for row in try await connection.query(Self.schemas, [CatalogQuery.list(question.schemas)], by: deadline) {
             schemas[.init(database: database, number: row.number("number"))] = row["name"]
         }
-        let tables = Set(files.filter { $0.key.database == database && $0.value.isTable }.map(\.value.number))
-            .union(question.tables)
-        for row in try await connection.query(Self.shapes, [Self.list(tables.sorted())], by: deadline) {
-            columns[.init(database: database, number: row.number("relation")), default: []].append(.init(row))
+        let name = databases[database] ?? ""
+        if let definitions = try await CatalogQuery(connection: connection, deadline: deadline).database(
+            named: name, files: question.files, forkXID: catalog.forkXID)
+        {
+            catalog.databases.append(definitions)
+        } else {
+            problems.append("\(Self.unknown) in \(name) are not known: the catalog has unexpected contents")
         }
         await connection.close()
     }
-
-    private static func list(_ numbers: [UInt32]) -> String { "{\(numbers.map(String.init).joined(separator: ","))}" }
 
     private static let columns = """
         c.oid::bigint AS number, c.relkind::text AS kind,
@@ -117,22 +120,6 @@ struct TableNames: Sendable, Hashable {
         SELECT \(columns) FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE c.oid = ANY ($1::oid[])
         """
-    /// A domain's values are those of the type below it; two levels will do.
-    private static let shapes = """
-        SELECT a.attrelid::bigint AS relation, pg_catalog.quote_ident(a.attname) AS name, a.attisdropped AS dropped,
-         a.attgenerated <> '' AS generated, a.attidentity = 'a' AS always, a.attlen AS length,
-         a.attalign::text AS alignment, pg_catalog.format_type(a.atttypid, a.atttypmod) AS type,
-         COALESCE(b.oid, t.oid, 0)::bigint AS number,
-         COALESCE(a.attnum = ANY (i.indkey::int2[]), false) AS key,
-         (SELECT pg_catalog.json_object_agg(e.oid::text, e.enumlabel) FROM pg_catalog.pg_enum e
-          WHERE e.enumtypid = COALESCE(b.oid, t.oid))::text AS labels
-        FROM pg_catalog.pg_attribute a
-        LEFT JOIN pg_catalog.pg_type d ON d.oid = a.atttypid
-        LEFT JOIN pg_catalog.pg_type t ON t.oid = CASE d.typtype WHEN 'd' THEN d.typbasetype ELSE d.oid END
-        LEFT JOIN pg_catalog.pg_type b ON t.typtype = 'd' AND b.oid = t.typbasetype
-        LEFT JOIN pg_catalog.pg_index i ON i.indexrelid = pg_catalog.pg_get_replica_identity_index(a.attrelid)
-        WHERE a.attrelid = ANY ($1::oid[]) AND a.attnum > 0 ORDER BY a.attrelid, a.attnum
-        """
     private static let schemas = """
         SELECT oid::bigint AS number, pg_catalog.quote_ident(nspname) AS name FROM pg_catalog.pg_namespace
         WHERE oid = ANY ($1::oid[])
@@ -145,21 +132,6 @@ extension TableNames.Entry {
         number = row.number("number")
         kind = row["kind"] ?? ""
         isOfCatalogue = row.bool("is_catalogue")
-    }
-}
-
-extension TableShape.Column {
-    fileprivate init(_ row: SQLRow) {
-        let alignments = ["c": 1, "s": 2, "i": 4, "d": 8]
-        var type = ValueType(
-            number: row.number("number"), name: row["type"] ?? "", length: Int(row.int("length") ?? -1),
-            alignment: row["alignment"].flatMap { alignments[$0] } ?? 8)
-        for (key, label) in (row["labels"].flatMap { try? JSON.parse($0) })?.object?.pairs ?? [] {
-            if let number = UInt32(key) { type.labels[number] = label.string }
-        }
-        self.init(name: row["name"] ?? "", type: type)
-        (isDropped, isGenerated) = (row.bool("dropped"), row.bool("generated"))
-        (isAlwaysGiven, isKey) = (row.bool("always"), row.bool("key"))
     }
 }
 

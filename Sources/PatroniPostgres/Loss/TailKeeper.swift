@@ -24,6 +24,9 @@ struct TailKeeper: Sendable {
         tail.systemIdentifier = fork.systemIdentifier
         tail.timelines = fork.own
         tail.version = server.version / 10000
+        tail.isReadToEnd = false
+        let label = server.files.data + "/backup_label.old"
+        tail.isClone = await offPool { FileReading.exists(label) }
         let found: Found
         do throws(WALProblem) { found = try await read(fork) } catch {
             tail.problems.append("the WAL behind \(fork.position) can't be read: \(error)")
@@ -31,6 +34,10 @@ struct TailKeeper: Sendable {
         }
         tail.end = found.rows.end
         tail.problems += found.problems
+        tail.isReadToEnd = found.problems.isEmpty
+        if found.rows.mightBeginEarlier {
+            tail.problems.append("transactions that began before \(found.begin) might have changed more rows")
+        }
         var rows = found.rows
         var tables: KeptTables?
         if !rows.isNothing {
@@ -41,7 +48,7 @@ struct TailKeeper: Sendable {
             let catalogue = known.rewrittenCatalogue
             if !catalogue.isEmpty, let better = try? await read(fork, catalogue: catalogue) { rows = better.rows }
             tail.loss = Loss(rows, known)
-            tables = KeptTables(rows, known)
+            tables = KeptTables(known.catalog)
         } else if found.problems.isEmpty {
             tail.loss = Loss()
         }
@@ -50,10 +57,16 @@ struct TailKeeper: Sendable {
     }
 
     /// Asks for names again where the leader could not be asked: `names` is this member's own server by now, with the cluster's
-    /// catalogue.
+    /// catalogue. Also adds the definitions to WAL that an earlier version has kept.
     func nameTables(_ names: ConnectionString) async {
         let kept = kept
-        for (folder, tail) in await offPool({ kept.all() }) where !tail.isNamed && tail.folder != nil {
+        let pending = await offPool {
+            kept.all().filter { folder, tail in
+                guard tail.folder != nil, tail.loss != nil else { return false }
+                return !tail.isNamed || !FileReading.exists("\(folder)/\(KeptTables.catalogFile)")
+            }
+        }
+        for (folder, tail) in pending {
             let (patience, time) = (patience, time)
             let found = await offPool { () -> CommittedRows? in
                 guard let wal = try? WALFolder(folder, timelines: tail.timelines), let begin = tail.begin else {
@@ -65,10 +78,15 @@ struct TailKeeper: Sendable {
             guard let found else { continue }
             let known = await TableNames.ask(names, for: found, by: time.now + .seconds(10), time: time)
             guard known.problems.isEmpty else { continue }
+            let tables = KeptTables(known.catalog)
+            if tail.isNamed {
+                await offPool { () -> Void in try? tables.write(in: folder, keepsLegacy: true) }
+                continue
+            }
             var tail = tail
             tail.problems.removeAll { $0.hasPrefix(TableNames.unknown) }
             (tail.loss, tail.isNamed) = (Loss(found, known), true)
-            let (named, tables) = (tail, KeptTables(found, known))
+            let named = tail
             await offPool { () -> Void in try? KeptTails.rewrite(named, tables, in: folder) }
         }
     }
@@ -164,6 +182,7 @@ extension LostTail {
     fileprivate func tells(asMuchAs other: LostTail) -> Bool {
         guard loss != nil else { return other.loss == nil }
         if other.loss == nil { return true }
+        if isReadToEnd != true, other.isReadToEnd == true { return false }
         return (end ?? .zero) >= (other.end ?? .zero)
             && (folder != nil || loss?.isNothing == true || other.loss?.isNothing == false)
     }

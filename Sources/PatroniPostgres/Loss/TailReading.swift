@@ -69,7 +69,6 @@ struct TailReading: Sendable {
         guard wal.file(of: wal.segment(of: fork)) != nil else { throw .missing(fork) }
         var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
         var counter = CommitCounter(reader.format, from: fork, catalogue: catalogue)
-        var first: RunningTransactions?
         var problems: [String] = []
         let end = knownEnd()
         while reader.position < end {
@@ -78,7 +77,6 @@ struct TailReading: Sendable {
                 break
             }
             if let record = reader.next() {
-                if first == nil { first = RunningTransactions(record, reader.format) }
                 counter.take(record)
                 continue
             }
@@ -89,12 +87,6 @@ struct TailReading: Sendable {
             }
             if !resumes { break }
         }
-        let found = counter.result(end: end)
-        if let oldest = found.oldest, first.map({ RunningTransactions.isBefore(oldest, $0.next) }) ?? (begin > .zero),
-            wal.segment(of: begin) > 1
-        {
-            problems.append("transactions that began before \(begin) may have changed more rows there")
-        }
-        return (found, problems)
+        return (counter.result(end: end), problems)
     }
 }

@@ -90,7 +90,7 @@ extension IntegrationTests {
                     let there = numbers(in: try await leader.sql("SELECT n FROM load WHERE n / 1000000 = \(round)"))
                     let shown = try await old.control("lost show -m \(old.name) -f json").output
                     let changes = (try JSON.parse(shown).array ?? []).compactMap { LostChanges(json: $0) }
-                    let statements = changes.last?.transactions.flatMap(\.statements).map(\.text) ?? []
+                    let statements = changes.last?.transactions.flatMap(\.statements) ?? []
                     let named = Set(
                         statements.compactMap { text in
                             text.firstMatch(

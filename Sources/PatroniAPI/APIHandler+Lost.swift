@@ -1,0 +1,28 @@
+// `GET /lost`: the transactions that this member has lost.
+
+import PatroniCore
+import PatroniHTTP
+import PatroniPlatform
+import PatroniPorts
+
+extension APIHandler {
+    /// `?changes` and `?stream=ID` return row values, so they require authentication even if the rest of the API is open.
+    func lostPage(_ request: ServerRequest) async -> ServerResponse {
+        let (id, wantsChanges) = (request.queryValue("stream"), request.queryFlags.contains("changes"))
+        if id != nil || wantsChanges, !knowsClients {
+            return .text(403, "row values are shown only if restapi.authentication or restapi.verify_client is set")
+        }
+        if let id {
+            guard let tail = await backend.losses().first(where: { $0.id == id }) else {
+                return .text(404, "there is no record of lost transactions with this ID")
+            }
+            var response = ServerResponse(
+                status: 200, contentType: "text/plain; charset=utf-8", headers: [("Cache-Control", "no-store")])
+            (response.stream, response.waitsForClient) = (LossDecoderProcess.stream(tail), true)
+            return response
+        }
+        let lost = wantsChanges ? await backend.lostChanges().map(\.json) : await backend.losses().map(\.json)
+        return .json(
+            200, ["member": .string(status.current.name.text), "lost": .array(lost.map(JSON.object)), "streams": true])
+    }
+}

@@ -1,0 +1,122 @@
+// `lost`: transactions that a change of leader has cost, from the members that had them. Patroni has no such command.
+
+import ArgumentParser
+import PatroniConfiguration
+import PatroniCore
+import PatroniHTTP
+import PatroniPlatform
+
+struct LostCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "lost", abstract: "Name the transactions that failovers have lost",
+        subcommands: [LostListCommand.self, LostShowCommand.self], defaultSubcommand: LostListCommand.self)
+
+    /// The exit status if more might have been lost than the output shows or can replay.
+    static let incomplete: Int32 = 3
+}
+
+struct LostListCommand: ControlCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "Tell which member lost how many transactions, and rows of which tables")
+
+    @ParentCommand var patronictl: Patronictl
+    @Argument var clusterName: String?
+    @OptionGroup var group: GroupOption
+    @Option(name: .shortAndLong, help: "Output format")
+    var format = OutputFormat.pretty
+
+    func execute(_ session: ControlSession) async throws(ControlError) {
+        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
+        let (report, _) = await session.lossReport(view, of: view.members(.any))
+        session.terminal.write(report.text(format, zone: LocalTimeZone.offset))
+        if report.answers == 0 { throw .failed("no member could be asked") }
+        if !report.gaps.isEmpty { throw .answered(LostCommand.incomplete) }
+    }
+}
+
+struct LostShowCommand: ControlCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Print the lost transactions as a psql script; exit with 3 if it is incomplete")
+
+    @ParentCommand var patronictl: Patronictl
+    @Argument var clusterName: String?
+    @Option(name: .shortAndLong, help: "Only what this member had")
+    var member: String?
+    @Option(help: "Only the transactions that were lost when this timeline ended")
+    var timeline: UInt32?
+    @OptionGroup var group: GroupOption
+    @Option(name: .shortAndLong, help: "Output format")
+    var format = OutputFormat.pretty
+
+    func execute(_ session: ControlSession) async throws(ControlError) {
+        let view = try await session.cluster(try session.scope(clusterName), session.group(group))
+        let members = view.members(.any).filter { member == nil || $0.name.text == member }
+        if members.isEmpty {
+            throw .failed(member.map { "\($0) is not a member of cluster" } ?? "the cluster has no members")
+        }
+        let (report, sources) = await session.lossReport(
+            view, of: members, member: member, timeline: timeline.map { Timeline($0) })
+        if report.answers == 0 {
+            for complaint in report.complaints { session.terminal.complain(complaint.escapedForDisplay) }
+            throw .failed("no member could be asked")
+        }
+        let (isScript, isYAML) = (format == .pretty || format == .tsv, format == .yaml || format == .yml)
+        var json = ""
+        var export = LossExport(session, renderer: isScript ? ReplayScript() : LossJSON(), gaps: report.gaps) { text in
+            if isYAML { json += text } else { session.terminal.write(text) }
+        }
+        // Of the tails that begin at the same LSN, the longest contains the others.
+        let tails = report.tails.filter { $0.loss?.isNothing != true }.sorted {
+            ($0.timeline, $0.fork, $1.end ?? .zero) < ($1.timeline, $1.fork, $0.end ?? .zero)
+        }
+        for tail in tails {
+            guard let source = sources.first(where: { $0.tails.contains(tail) }) else { continue }
+            await export.add(tail, of: source.member, streams: source.streams)
+        }
+        export.finish()
+        if isYAML { session.terminal.write(YAML.text((try? JSON.parse(json)) ?? .null)) }
+        if isScript, tails.isEmpty, export.gaps.isEmpty {
+            let text = member.map { "\($0) has no record of a lost transaction" } ?? "nothing was lost"
+            session.terminal.write(ReplayScript.comment(text))
+        }
+        if session.terminal.hasFailedToWrite { throw .failed("could not write all of the output") }
+        for gap in export.gaps { session.terminal.complain("INCOMPLETE: \(gap.escapedForDisplay)") }
+        if !export.gaps.isEmpty { throw .answered(LostCommand.incomplete) }
+    }
+}
+
+private struct LossSource {
+    var member: Member
+    var tails: [LostTail]
+    /// The member supports `GET /lost?stream=ID`.
+    var streams: Bool
+}
+
+extension ControlSession {
+    fileprivate func lossReport(
+        _ view: ClusterView, of members: [Member], member: String? = nil, timeline: Timeline? = nil
+    ) async -> (LostReport, [LossSource]) {
+        let days = view.cluster.configuration?.values["postgresql"]?["lost_wal"]?["days"]?.int ?? 30
+        var report = LostReport(
+            history: view.cluster.history?.rows ?? [], expectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
+            member: member, timeline: timeline)
+        var sources: [LossSource] = []
+        for member in members {
+            do throws(HTTPFailure) {
+                let answer = try await send(.get, "lost", to: member, within: .seconds(30))
+                let page = answer.json
+                let tails = page?["lost"]?.array?.compactMap { LostTail(json: $0) }
+                guard let tails, tails.count == page?["lost"]?.array?.count else {
+                    // Other programs take the path for a health check, and respond with their status.
+                    let isHealthCheck = answer.isSuccess || answer.status == 503
+                    let why = isHealthCheck ? "it runs another program, or an older version" : "status \(answer.status)"
+                    report.add(.complaint("\(member.name) can't tell: \(why)"))
+                    continue
+                }
+                report.add(.tails(tails))
+                sources.append(LossSource(member: member, tails: tails, streams: page?["streams"] == true))
+            } catch { report.add(.complaint("\(member.name) can't be asked: \(error)")) }
+        }
+        return (report, sources)
+    }
+}

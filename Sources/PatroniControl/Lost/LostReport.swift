@@ -1,0 +1,117 @@
+// Combines the members' records of lost transactions, and finds what they leave unknown.
+
+import PatroniConfiguration
+import PatroniCore
+
+/// The members' answers, combined into one report.
+struct LostReport {
+    var history: [TimelineHistory.Row]
+    /// Records of earlier failovers might have been removed, so they are not expected. The last failover always is.
+    var expectedSince = WallTime(microseconds: 0)
+    /// The report covers only this member.
+    var member: String?
+    /// The report covers only the failover that ended this timeline.
+    var timeline: Timeline?
+    private(set) var tails: [LostTail] = []
+    private(set) var answers = 0
+    private(set) var complaints: [String] = []
+
+    enum Answer {
+        case tails([LostTail])
+        case complaint(String)
+    }
+
+    mutating func add(_ answer: Answer) {
+        switch answer {
+        case .tails(let found):
+            answers += 1
+            tails = (tails + found.filter { timeline == nil || $0.timeline == timeline }).sorted { $0.at < $1.at }
+        case .complaint(let text): complaints.append(text)
+        }
+    }
+
+    func text(_ format: OutputFormat, zone: (WallTime) -> Int) -> String {
+        switch format {
+        case .json: return JSON.array(tails.map { .object($0.json) }).text(.spaced) + "\n"
+        case .yaml, .yml: return YAML.text(.array(tails.map { .object($0.json) })) + "\n"
+        case .tsv: return table(zone, "; ").machineText(format, leavesOutEmpty: false)
+        case .pretty: break
+        }
+        let text = tails.isEmpty ? "" : table(zone, "\n").prettyText(right: ["TL", "Transactions", "Rows"])
+        return text + notes.map { $0.escapedForDisplay + "\n" }.joined()
+    }
+
+    /// `separator`: between two tables of one cell.
+    private func table(_ zone: (WallTime) -> Int, _ separator: String) -> OutputTable {
+        let nothing = gaps.isEmpty ? "nothing was lost" : "none found on this member"
+        func time(_ time: WallTime?) -> JSON {
+            time.map { .string($0.iso8601(offset: zone($0), separator: " ")) } ?? ""
+        }
+        return OutputTable(
+            columns: [
+                "Member", "When", "TL", "From", "To", "Transactions", "Rows", "First commit", "Last commit", "Tables",
+            ],
+            rows: tails.map { tail in
+                [
+                    .string(tail.member.text), time(WallTime(secondsSince1970: tail.at.secondsSince1970)),
+                    .int(Int64(tail.timeline.rawValue)), .string("\(tail.fork)"),
+                    .string(tail.end.map { "\($0)" } ?? ""),
+                    tail.loss.map { .int(Int64($0.transactions)) } ?? "unknown",
+                    tail.loss.map { .int(Int64($0.rows)) } ?? "unknown", time(tail.loss?.firstCommit),
+                    time(tail.loss?.lastCommit),
+                    .string(Self.tables(tail, nothing: nothing).joined(separator: separator)),
+                ]
+            })
+    }
+
+    /// A line for each table: `app: public.orders +3 ~1 -2`.
+    private static func tables(_ tail: LostTail, nothing: String) -> [String] {
+        guard let loss = tail.loss else { return [] }
+        if loss.isNothing { return [nothing] }
+        var lines = loss.tables.map { "\($0)" }
+        if loss.catalogueChanges > 0 { lines.append("changes of the catalogue: \(loss.catalogueChanges)") }
+        if loss.prepared > 0 { lines.append("prepared transactions: \(loss.prepared)") }
+        return lines
+    }
+
+    private var notes: [String] {
+        let problems = tails.flatMap { tail in tail.problems.map { "\(tail.member), \(tail.fork): \($0)" } }
+        guard tails.isEmpty, gaps.isEmpty else { return problems + gaps }
+        return [
+            history.isEmpty ? "Nothing was lost: the leader has never changed." : "No member has a record of a loss."
+        ]
+    }
+
+    /// The reasons why more might have been lost than the tails show.
+    var gaps: [String] {
+        let unread = tails.filter { tail in
+            if tail.loss == nil || tail.isReadToEnd == false { return true }
+            return tail.isReadToEnd == nil && tail.loss?.isNothing == true && tail.at >= expectedSince
+        }.map { tail in
+            let reason = tail.problems.first ?? "an earlier version wrote this record and did not verify it"
+            return "The WAL of \(tail.member) from \(tail.fork) on was not read to its end: \(reason)."
+        }
+        return unread + history.indices.compactMap(unexplainedFailover) + complaints
+    }
+
+    /// Only the primary of a timeline knows where it really ended.
+    private func unexplainedFailover(_ index: Int) -> String? {
+        let (row, previous) = (history[index], index == 0 ? nil : history[index - 1])
+        let primary = previous?.newLeader
+        let isRecent = row.time.flatMap { JSON.string($0).wallTime }.map { $0 >= expectedSince } ?? false
+        // The history has an additional row with the same LSN if timeline IDs were skipped.
+        if row.switchpoint == previous?.switchpoint { return nil }
+        let isLast = history.last?.switchpoint == row.switchpoint
+        guard timeline.map({ $0 == row.timeline }) ?? (isRecent || isLast), member == nil || member == primary?.text
+        else { return nil }
+        // A primary that is promoted again after a restart has replayed all its WAL.
+        if primary != nil, primary == row.newLeader { return nil }
+        let isExplained = tails.contains { tail in
+            tail.timeline == row.timeline && tail.fork == row.switchpoint
+                && primary.map { $0 == tail.member } ?? !(tail.isClone && row.timeline == Timeline(1))
+        }
+        if isExplained { return nil }
+        return "Timeline \(row.timeline) ended at \(row.switchpoint), and no member tells what was lost there: "
+            + "the old primary has not come back, or its record is gone."
+    }
+}

@@ -1,0 +1,65 @@
+// The child process that decodes kept WAL, so that row contents cannot crash the agent or use its memory.
+
+import Glibc
+import PatroniCore
+import Synchronization
+
+/// Runs this executable again. The child writes ``LossEvent`` lines to a pipe and is killed when this object is released.
+package final class LossDecoderProcess: Sendable {
+    /// The first argument of the child. The second one is the directory with the kept WAL.
+    package static let argument = "--decode-lost-wal"
+    private static let concurrencyLimit = 4
+    private static let running = Atomic(0)
+
+    private let process: ProcessHandle
+    private let output: Pipe.End
+
+    /// The output of a decoder. It is read only on demand, so a slow reader makes the decoder wait.
+    package static func stream(_ tail: LostTail) -> AsyncStream<[UInt8]> {
+        do throws(Failure) {
+            guard let folder = tail.folder else { throw Failure(reason: "the WAL was not kept") }
+            let decoder = try LossDecoderProcess(folder)
+            return AsyncStream(unfolding: { await offPool { decoder.read() } }, onCancel: { decoder.kill() })
+        } catch {
+            return AsyncStream { continuation in
+                for event in [LossEvent.gap(error.reason), .end] { continuation.yield(Array((event.line + "\n").utf8)) }
+                continuation.finish()
+            }
+        }
+    }
+
+    private struct Failure: Error { var reason: String }
+
+    private init(_ folder: String) throws(Failure) {
+        guard Self.running.load(ordering: .relaxed) < Self.concurrencyLimit else {
+            throw Failure(reason: "could not start the decoder: \(Self.concurrencyLimit) decoders are already running")
+        }
+        guard let pipe = Pipe() else { throw Failure(reason: "could not start the decoder: \(Errno.last)") }
+        let environment = getenv("LD_LIBRARY_PATH").map { ["LD_LIBRARY_PATH": String(cString: $0)] } ?? [:]
+        do throws(SpawnError) {
+            // This path still leads to the running version after the package was upgraded.
+            process = try DetachedProcess.start(
+                "/proc/self/exe", [Self.argument, folder], environment: environment, output: pipe.writing.descriptor)
+        } catch { throw Failure(reason: "\(error)") }
+        pipe.writing.close()
+        output = pipe.reading
+        Self.running.add(1, ordering: .relaxed)
+    }
+
+    deinit {
+        kill()
+        Self.running.subtract(1, ordering: .relaxed)
+    }
+
+    private func kill() { _ = try? process.send(SIGKILL) }
+
+    /// Blocks. Returns nil at the end of the output.
+    private func read() -> [UInt8]? {
+        var buffer = [UInt8](repeating: 0, count: 64 << 10)
+        while true {
+            let count = Glibc.read(output.descriptor, &buffer, buffer.count)
+            if count < 0, errno == EINTR { continue }
+            return count > 0 ? Array(buffer[..<count]) : nil
+        }
+    }
+}

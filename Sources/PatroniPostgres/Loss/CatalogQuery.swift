@@ -1,0 +1,136 @@
+// Reads the definitions that the decoder needs from the system catalogs of a running server.
+
+import PatroniCore
+import PatroniPlatform
+import PatroniWAL
+
+/// The server is on the new timeline, so its catalogs might have changed since the fork. The `xmin` of each catalog row shows
+/// whether it has.
+struct CatalogQuery {
+    /// Makes names schema-qualified and all text UTF-8.
+    static let session = "SET search_path = pg_catalog; SET client_encoding = 'UTF8'; SET lc_monetary = 'C'"
+
+    let connection: SQLConnection
+    let deadline: Moment
+
+    /// The connection must have executed ``session``.
+    func database(named name: String, files: [RelationFile], forkXID: UInt32?) async throws(SQLError)
+        -> KeptCatalog.Database?
+    {
+        guard var database = try await decode(KeptCatalog.Database.self, Self.database, [])?.first,
+            let relations = try await decode(
+                KeptCatalog.Relation.self, Self.relations,
+                [Self.list(files.map(\.tablespace)), Self.list(files.map(\.number)), forkXID.map(String.init)]),
+            let types = try await decode(
+                KeptCatalog.DataType.self, Self.types, [Self.list(Set(relations.flatMap(\.columns).map(\.type)))])
+        else { return nil }
+        (database.name, database.relations, database.types) = (name, relations, types)
+        if database.characters != nil { database.characters = try await characters(of: database.encoding) }
+        return database
+    }
+
+    static func list(_ numbers: some Sequence<UInt32>) -> String {
+        "{\(numbers.map(String.init).joined(separator: ","))}"
+    }
+
+    private func decode<Value: Decodable>(
+        _ type: Value.Type, _ sql: String, _ parameters: [String?]
+    ) async throws(SQLError) -> [Value]? {
+        let query = "SELECT json_strip_nulls(to_json(item)) FROM (\(sql)) item"
+        let rows = try await connection.query(query, parameters, by: deadline)
+        let values = rows.compactMap { try? JSON.parse($0[0] ?? "").decoded(type) }
+        return values.count == rows.count ? values : nil
+    }
+
+    /// PostgreSQL raises an error for a byte that has no character, so each byte needs its own query.
+    private func characters(of encoding: String) async throws(SQLError) -> [String] {
+        let query =
+            "SELECT c FROM convert_from($1, $2) c WHERE convert_to(convert_from(convert_to(c, 'UTF8'), 'UTF8'), $2) = $1"
+        var characters: [String] = []
+        for byte in 128...255 {
+            do throws(SQLError) {
+                let rows = try await connection.query(query, ["\\x" + String(byte, radix: 16), encoding], by: deadline)
+                characters.append(rows.first?[0] ?? "")
+            } catch {
+                if error.isConnectionGone { throw error }
+                characters.append("")
+            }
+        }
+        return characters
+    }
+
+    private static func alignment(_ column: String) -> String {
+        "CASE \(column) WHEN 'c' THEN 1 WHEN 's' THEN 2 WHEN 'i' THEN 4 ELSE 8 END"
+    }
+
+    /// Frozen rows keep their `xmin`, which can appear to be in the future after a wraparound.
+    private static func isBeforeFork(_ alias: String) -> String {
+        "coalesce(age(\(alias).xmin) NOT BETWEEN 1 AND age($3::xid), false)"
+    }
+
+    private static func root(_ oid: String) -> String { "coalesce(pg_partition_root(\(oid))::oid, \(oid))" }
+
+    private static let database = """
+        SELECT d.oid::int8 AS oid, '' AS name, pg_encoding_to_char(d.encoding) AS encoding,
+         CASE WHEN pg_encoding_max_length(d.encoding) = 1 AND d.encoding <> 0 THEN '[]'::json END AS characters,
+         pg_relation_filenode('pg_class')::int8 AS "classFile", '[]'::json AS relations, '[]'::json AS types,
+         (SELECT min(oid::regclass::text) FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r') AS "unloggedTable"
+        FROM pg_database d WHERE d.datname = current_database()
+        """
+
+    private static let relations = """
+        SELECT c.oid::int8 AS oid, quote_ident(n.nspname) || '.' || quote_ident(c.relname) AS name,
+         c.relkind::text AS kind, f.space::int8 AS tablespace, f.file::int8 AS file,
+         (c.ctid::text::point)[0]::int8 AS block, (c.ctid::text::point)[1]::int8 AS offset,
+         \(isBeforeFork("c")) AND a.unchanged AND (k.indkey IS NULL OR k.unchanged) AS "isUnchanged",
+         c.relam = 2 AS "isHeap", r.root::int8 AS root, c.relhassubclass AS "hasChildren",
+         ARRAY(SELECT DISTINCT (CASE WHEN source = r.root THEN target ELSE source END)::int8
+          FROM (SELECT \(root("conrelid")), \(root("confrelid")) FROM pg_constraint
+           WHERE contype = 'f' AND (conrelid IN (c.oid, r.root) OR confrelid IN (c.oid, r.root))) l (source, target)
+         ) AS "linkedRoots",
+         EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND confrelid IN (c.oid, r.root)) AS "isReferenced",
+         EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgenabled IN ('A', 'R'))
+          OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = c.oid AND ev_enabled IN ('A', 'R')) AS "firesOnReplica",
+         coalesce(k.identity, false) AS "keyIsIdentity",
+         EXISTS (SELECT FROM pg_sequence WHERE seqrelid = c.oid AND seqincrement < 0) AS "isDescending", a.columns
+        FROM unnest($1::oid[], $2::oid[]) f (space, file)
+        JOIN pg_class c ON c.oid = pg_filenode_relation(f.space, f.file)
+        JOIN pg_namespace n ON n.oid = c.relnamespace
+        CROSS JOIN LATERAL (SELECT \(root("c.oid"))) r (root)
+        LEFT JOIN LATERAL (
+         SELECT (i.indkey::int2[])[0:i.indnkeyatts - 1] AS indkey, \(isBeforeFork("i")) AS unchanged,
+          CASE c.relreplident WHEN 'd' THEN i.indisprimary WHEN 'i' THEN i.indisreplident ELSE false END AS identity
+         FROM pg_index i
+         WHERE i.indrelid = c.oid AND (i.indisprimary OR i.indisreplident) AND i.indimmediate AND i.indisvalid
+         ORDER BY identity DESC LIMIT 1) k ON true
+        CROSS JOIN LATERAL (
+         SELECT coalesce(bool_and(\(isBeforeFork("t"))), true) AS unchanged, coalesce(json_agg(json_build_object(
+          'name', quote_ident(attname), 'type', atttypid::int8, 'length', attlen, 'alignment', \(alignment("attalign")),
+          'isDropped', attisdropped, 'isGenerated', attgenerated <> '', 'isIdentityAlways', attidentity = 'a',
+          'isKey', coalesce(attnum = ANY (k.indkey), false),
+          'missingValue', CASE WHEN atthasmissing AND NOT attisdropped THEN array_to_string(attmissingval, '') END
+          ) ORDER BY attnum), '[]') AS columns
+         FROM pg_attribute t WHERE attrelid = c.oid AND attnum > 0 AND c.relkind IN ('r', 'm') AND c.oid >= 16384) a
+        """
+
+    /// PostgreSQL 13 has no column `rngmultitypid`.
+    private static let innerType = """
+        CASE WHEN t.typtype = 'd' THEN t.typbasetype WHEN t.typoutput = 'array_out'::regproc THEN t.typelem
+         ELSE coalesce((SELECT rngsubtype FROM pg_range r
+          WHERE rngtypid = t.oid OR to_jsonb(r) ->> 'rngmultitypid' = t.oid::text), 0) END
+        """
+
+    private static let types = """
+        WITH RECURSIVE used (oid) AS (
+         SELECT unnest($1::oid[]) UNION SELECT \(innerType) FROM used JOIN pg_type t USING (oid))
+        SELECT t.oid::int8 AS oid, format_type(t.oid, -1) AS name, t.typlen AS length,
+         \(alignment("t.typalign")) AS alignment, (\(innerType))::int8 AS inner, t.typarray::int8 AS array,
+         CASE WHEN t.typtype = 'd' THEN 'domain' WHEN t.typtype = 'e' THEN 'enumeration'
+          WHEN t.typtype = 'r' THEN 'range' WHEN t.typtype = 'm' THEN 'multirange'
+          WHEN t.typoutput = 'array_out'::regproc AND t.typdelim = ',' THEN 'array'
+          WHEN (SELECT array_agg(prosrc ORDER BY prosrc) FROM pg_proc WHERE oid IN (t.typinput, t.typoutput)
+           AND prolang = 12) = '{textin,textout}' THEN 'text' ELSE 'base' END AS kind,
+         ARRAY(SELECT json_build_object('oid', oid::int8, 'text', enumlabel) FROM pg_enum WHERE enumtypid = t.oid) AS labels
+        FROM used JOIN pg_type t USING (oid)
+        """
+}

@@ -1,0 +1,34 @@
+// The entry point of the child process that LossDecoderProcess starts.
+
+import Glibc
+import PatroniCore
+import PatroniPlatform
+
+package struct LossDecoderProgram {
+    private let folder: String
+
+    /// - Parameter arguments: The command line without the program name.
+    package init?(_ arguments: [String]) {
+        guard arguments.count == 2, arguments[0] == LossDecoderProcess.argument else { return nil }
+        folder = arguments[1]
+    }
+
+    package func start() -> Never {
+        // PostgreSQL and the agent take precedence for CPU and memory.
+        _ = nice(10)
+        let score = open("/proc/self/oom_score_adj", O_WRONLY)
+        if score >= 0 { Output.write("1000", to: score) }
+        let time = SystemTime()
+        var (buffer, lastWrite) = ([UInt8](), time.now)
+        TailDecoder.decode(folder) { event in
+            let isOverdue = event == .progress && time.now - lastWrite > .seconds(1)
+            if event == .progress, !isOverdue { return }
+            buffer += event.line.utf8
+            buffer.append(0x0A)
+            guard isOverdue || event == .end || buffer.count >= 64 << 10 else { return }
+            guard (try? DurableFile.append(buffer[...], to: STDOUT_FILENO, "standard output")) != nil else { exit(1) }
+            (buffer, lastWrite) = ([], time.now)
+        }
+        exit(0)
+    }
+}

@@ -1,0 +1,78 @@
+// Decodes one directory of kept WAL. The agent runs this only in a child process.
+
+import Glibc
+import PatroniCore
+import PatroniPlatform
+import PatroniWAL
+
+enum TailDecoder {
+    /// Blocks. Every failure becomes a gap, and the last event is always `end`.
+    static func decode(_ folder: String, emit: @escaping (LossEvent) -> Void) {
+        do { try read(folder, emit: emit) } catch { emit(.gap("could not decode the WAL in \"\(folder)\": \(error)")) }
+        emit(.end)
+    }
+
+    private static func read(_ folder: String, emit: @escaping (LossEvent) -> Void) throws {
+        guard let tail = KeptTails.readRecord(in: folder), let begin = tail.begin, let end = tail.end else {
+            return emit(.gap("could not read \"\(folder)/\(KeptTails.record)\""))
+        }
+        let wal = try WALFolder(folder, timelines: tail.timelines)
+        var reader = WALReader(wal.header, wal, firstAfter: begin) ?? WALReader(wal.header, wal, from: begin)
+        var decoder = ChangeDecoder(
+            try KeptTables(in: folder).catalog, reader.format, fork: tail.fork, storage: SpoolFile(in: folder),
+            emit: emit)
+        var (endsWithShutdown, isDamaged, count) = (false, false, 0)
+        while reader.position < end {
+            count += 1
+            if count % 256 == 0 { emit(.progress) }
+            if let record = reader.next() {
+                endsWithShutdown = record.isShutdownCheckpoint
+                try decoder.take(record)
+                continue
+            }
+            if !isDamaged {
+                decoder.reportDefect("the kept WAL is damaged or truncated at \(reader.position); it ends at \(end)")
+            }
+            isDamaged = true
+            if !reader.skipGap(before: end) { break }
+        }
+        decoder.finish()
+        if tail.isReadToEnd == nil, !endsWithShutdown {
+            emit(.gap("the WAL was kept by an earlier version, which did not verify where it ends"))
+        }
+    }
+}
+
+/// An unlinked file, which is created when it is first needed.
+private final class SpoolFile: SpoolStorage {
+    private let directory: String
+    private var descriptor: Int32 = -1
+
+    init(in directory: String) { self.directory = directory }
+
+    deinit { if descriptor >= 0 { close(descriptor) } }
+
+    func append(_ bytes: [UInt8]) throws(SpoolError) {
+        // PostgreSQL usually shares the volume and must not run out of space.
+        if let space = try? FileSystemSpace.at(directory), space.available < UInt64(bytes.count) + space.size / 20 {
+            throw SpoolError("less than 5% of the volume is free, and decoding requires a temporary file")
+        }
+        if descriptor < 0 {
+            var template = Array("\(directory)/spool.XXXXXX".utf8CString)
+            descriptor = mkstemp(&template)
+            guard descriptor >= 0 else { throw SpoolError("could not create a temporary file: \(Errno.last)") }
+            unlink(template)
+        }
+        do throws(FileError) { try DurableFile.append(bytes[...], to: descriptor, "a temporary file") } catch {
+            throw SpoolError(error.description)
+        }
+    }
+
+    func read(from offset: Int, count: Int) throws(SpoolError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        guard pread(descriptor, &bytes, count, off_t(offset)) == count else {
+            throw SpoolError("could not read a temporary file: \(Errno.last)")
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,64 @@
+// Decides whether a committed transaction can be replayed, given the earlier transactions that cannot.
+
+/// A summary of the spool entries of one transaction.
+struct TransactionSummary {
+    struct Problem: Equatable {
+        var kind: Inexactness
+        var relation: UInt32
+    }
+
+    private(set) var database: UInt32 = 0
+    private(set) var isEmpty = true
+    /// The first few distinct problems.
+    private(set) var problems: [Problem] = []
+    private(set) var relations: Set<UInt32> = []
+    private(set) var changesDefinitions = false
+    private(set) var hasUnknownEffects = false
+
+    mutating func add(_ entry: SpoolEntry) {
+        isEmpty = false
+        // Shared catalogs belong to database 0.
+        if entry.database != 0 { database = entry.database }
+        if entry.relation != 0 { relations.insert(entry.relation) }
+        if entry.effect == .definition, entry.database != 0 { changesDefinitions = true }
+        if entry.effect == .unknown { hasUnknownEffects = true }
+        guard let kind = entry.problem, problems.count < 5 else { return }
+        let problem = Problem(kind: kind, relation: kind == .catalogChange ? 0 : entry.relation)
+        if !problems.contains(problem) { problems.append(problem) }
+    }
+}
+
+/// Remembers what the transactions that are not replayed have changed. Each value is the ID of the first such transaction.
+struct ReplayLedger {
+    /// By partition root.
+    private var changedTables: [CommittedRows.Table: UInt32] = [:]
+    /// By database.
+    private var changedDefinitions: [UInt32: UInt32] = [:]
+    /// By database, where 0 stands for all databases.
+    private var unknownEffects: [UInt32: UInt32] = [:]
+
+    /// Returns the earlier transaction that this one might depend on.
+    func dependency(of summary: TransactionSummary, _ map: RelationMap) -> UInt32? {
+        let database = summary.database
+        if let xid = unknownEffects[database] ?? unknownEffects[0] { return xid }
+        for writer in summary.relations.sorted().compactMap({ map.writer($0, in: database) }) {
+            if let xid = changedDefinitions[database], writer.dependsOnOtherObjects { return xid }
+            // A replay does not check foreign keys, so it must not continue on one side of them.
+            for root in [writer.relation.root] + writer.relation.linkedRoots {
+                if let xid = changedTables[.init(database: database, number: root)] { return xid }
+            }
+        }
+        return nil
+    }
+
+    /// - Parameter isPartial: The transaction can have changes that the summary lacks, but only in the same database.
+    mutating func skip(_ summary: TransactionSummary, xid: UInt32, isPartial: Bool, _ map: RelationMap) {
+        let database = summary.database
+        if summary.hasUnknownEffects || isPartial { unknownEffects[database] = unknownEffects[database] ?? xid }
+        if summary.changesDefinitions { changedDefinitions[database] = changedDefinitions[database] ?? xid }
+        for relation in summary.relations.compactMap({ map.writer($0, in: database)?.relation }) {
+            let key = CommittedRows.Table(database: database, number: relation.root)
+            changedTables[key] = changedTables[key] ?? xid
+        }
+    }
+}
