@@ -32,6 +32,8 @@ import Testing
             let bad = member("pg2", "https://10.0.0.2:2380" + text)
             #expect(await complaint { try settings.write(for: node.record, joining: [bad]) }.contains("invalid etcd"))
             #expect(try OwnedFile.read(node.layout.etcdSettings) == plain)
+            #expect(member("a" + text, "https://10.0.0.2:2380").label == "10.0.0.2")
+            #expect(EtcdSurvey.Member(["clientURLs": [.string("https://10.0.0.2:2379" + text)]]).clientURL == nil)
             var invitation = Invitation(scope: "shop", seenAddress: "10.0.0.1")
             invitation.etcdMembers = [bad]
             #expect(throws: MachineFailure.self) { try invitation.validate() }
@@ -56,6 +58,11 @@ import Testing
         let condition = EtcdCondition(survey: survey(running), address: "10.0.0.1", installed: new)
         #expect(condition.chore == (isAllowed ? .restart : nil))
         #expect((condition.upgradeObstacle == nil) == isAllowed)
+    }
+
+    @Test func `a node with etcd 3.6 joins only a cluster that could be upgraded to it`() {
+        #expect(EtcdJoinCheck.versionObstacle(installed: "3.6.4", survey(["3.5.26", "3.5.16"])) != nil)
+        #expect(EtcdJoinCheck.versionObstacle(installed: "3.6.4", survey(["3.5.26", "3.6.4"])) == nil)
     }
 
     @Test func `a reboot does not perform an upgrade that was refused`() async throws {

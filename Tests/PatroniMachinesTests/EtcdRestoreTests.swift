@@ -53,6 +53,7 @@ import Testing
         let nodes = try await cluster()
         let (pg1, pg2, pg3) = (nodes[0], nodes[1], nodes[2])
         try await put("initialize", "7000000000000000001", on: pg1)
+        try await put("members/pg1", "{}", on: pg1)
         try await put("marker", "snapshot", on: pg1)
         let file = try await EtcdSnapshots(host: pg1.host).take(from: pg1.url, label: "manual")
         try await put("marker", "later", on: pg1)
@@ -63,9 +64,11 @@ import Testing
         let refusal = await complaint { try await plan(damaged, on: pg1).rehearse(in: pg1.layout.root, force: true) }
         #expect(refusal.contains("snapshot"), "\(refusal)")
         let plans = [try await plan(file, on: pg1), try await plan(file, on: pg2), try await plan(file, on: pg3)]
+        #expect(
+            try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.state)
+                == .init(systemIdentifier: "7000000000000000001", members: ["pg1"]))
         #expect(Set(plans.map(\.id)).count == 1)
         #expect(await complaint { try await plans[0].rehearse(in: pg1.layout.state, force: false) }.contains("--force"))
-        try await plans[0].rehearse(in: pg1.layout.state, force: true)
 
         func restore(_ index: Int) async throws {
             nodes[index].stopEtcd()
@@ -112,5 +115,6 @@ import Testing
         #expect(obstacle("7000000001", isUpgrading: true, healthy, force: true).contains("during a major upgrade"))
         #expect(obstacle("7000000001", RestoreCheck(unreachable: ["10.0.0.3"])).contains("10.0.0.3 is not responding"))
         #expect(obstacle("7000000001", RestoreCheck()).isEmpty)
+        #expect(obstacle("7000000001", RestoreCheck(members: ["pg2"])).contains("does not list pg2"))
     }
 }

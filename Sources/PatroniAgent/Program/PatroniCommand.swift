@@ -11,7 +11,7 @@ package struct PatroniCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "patroni", abstract: "Keeps one PostgreSQL server part of a highly available cluster.",
         discussion: """
-            patroni init, join, leave, remove and token set up a cluster's machines; see patroni init --help.
+            patroni init, join, leave, remove, token and etcd set up a cluster's machines; see patroni init --help.
             patroni replay FILE prints what a member has written down about its decisions, and checks that this version \
             decides the same; see patroni replay --help.
             patroni preflight CONFIG checks what a member needs before it starts; see patroni preflight --help.

@@ -42,13 +42,12 @@ struct EtcdJoinCheck: Sendable {
         return true
     }
 
-    /// The cluster runs at the minor version of its oldest member. A new member can have that version or the next one.
+    /// The cluster runs at the minor version of its oldest member. A new member can have that version, or one that the cluster could be
+    /// upgraded to.
     static func versionObstacle(installed: String, _ survey: EtcdSurvey) -> String? {
-        func minor(_ version: String) -> Int {
-            version.split(separator: ".").prefix(2).reduce(0) { $0 * 1000 + (Int($1) ?? 0) }
-        }
-        guard let oldest = survey.voters.compactMap(\.status?.version).min(by: { minor($0) < minor($1) }),
-            !(0...1).contains(minor(installed) - minor(oldest))
+        let versions = survey.voters.compactMap(\.status?.version)
+        guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),
+            EtcdUpgradePath(own: oldest, oldest: oldest).obstacle(to: installed) != nil
         else { return nil }
         return "etcd \(installed) on this node cannot join a cluster that runs etcd \(oldest)\n"
             + "HINT: Install etcd \(oldest.split(separator: ".").prefix(2).joined(separator: ".")) on this node, and "

@@ -19,7 +19,7 @@ struct EtcdSurvey: Sendable, Equatable {
             id = row["ID"]?.string ?? ""
             name = row["name"]?.string ?? ""
             peerURL = row["peerURLs"].words.first ?? ""
-            clientURL = row["clientURLs"].words.first
+            clientURL = row["clientURLs"].words.first { (try? EtcdSettings.check(url: $0)) != nil }
             isLearner = row["isLearner"]?.bool ?? false
             status = row["status"]?.object.map { Status(.object($0)) }
         }
@@ -33,8 +33,11 @@ struct EtcdSurvey: Sendable, Equatable {
         }
 
         var address: String { EtcdSurvey.host(of: peerURL) ?? "" }
-        /// What the operator calls it.
-        var label: String { name.isEmpty ? address : name }
+        /// What the operator calls it. It appears in commands that messages suggest, so it is always a plain word.
+        var label: String {
+            if MachineRecord.isValid(name: name) { return name }
+            return (try? EtcdSettings.check(url: peerURL)) == nil ? "invalid-member" : address
+        }
         /// It answers and knows a leader, so it counts towards a majority.
         var isWell: Bool { status?.leader != nil }
         var leads: Bool { status?.leader == id }
@@ -79,8 +82,8 @@ struct EtcdSurvey: Sendable, Equatable {
                 + "\"patroni remove \(name)\" on a remaining node."
         }
         guard let known = member(at: address), !known.name.isEmpty, !hasData else { return nil }
-        return "etcd has a member \"\(known.name)\" at \(address), but its data are not on this node\n"
-            + "HINT: If this node replaces it, run \"patroni remove \(known.name)\" on a remaining node first."
+        return "etcd has a member \"\(known.label)\" at \(address), but its data are not on this node\n"
+            + "HINT: If this node replaces it, run \"patroni remove \(known.label)\" on a remaining node first."
     }
 
     /// Why a node with this name and address cannot be added.

@@ -59,9 +59,7 @@ struct Invitation: Sendable, Equatable {
         if let name = files.keys.first(where: { !expected.contains($0) }) {
             throw MachineFailure("the join service sent an unexpected file: \(JSON.string(name).text())")
         }
-        for member in etcdMembers {
-            for url in [member.peerURL, member.clientURL].compactMap(\.self) { try EtcdSettings.check(url: url) }
-        }
+        for member in etcdMembers { try EtcdSettings.check(url: member.peerURL) }
     }
 
     var json: JSON {

@@ -9,6 +9,8 @@ struct RestoreCheck: Sendable {
     /// The system identifiers of this node's data directory and of the agents that respond.
     var systemIdentifiers: Set<String> = []
     var hasRunningPrimary = false
+    /// The names of the agents that respond.
+    var members: Set<String> = []
     /// The addresses of nodes whose agent does not respond. Another node's witness role cannot be distinguished from that.
     var unreachable: [String] = []
 
@@ -24,7 +26,16 @@ struct RestoreCheck: Sendable {
         if snapshot.isUpgradeUnderway {
             return "the snapshot was taken during a major upgrade, which the agents would resume"
         }
-        if hasRunningPrimary || unreachable.isEmpty || force { return nil }
+        if hasRunningPrimary || force { return nil }
+        // An election can start before these agents have written their member keys.
+        let unknown = members.subtracting(snapshot.members).sorted()
+        guard unknown.isEmpty else {
+            return
+                "no primary is running, and the snapshot does not list \(unknown.listed("and")), so an election might "
+                + "ignore their commits\nHINT: Use a later snapshot. Otherwise stop patroni on all nodes, restore with "
+                + "--force, and start patroni first on the node that was the last primary."
+        }
+        if unreachable.isEmpty { return nil }
         return
             "no primary is running, and the agent on \(unreachable.listed("and")) is not responding. The snapshot does "
             + "not show which node has the latest commits, so an election without that node might lose them\n"
@@ -48,6 +59,7 @@ extension RestoreCheck {
                 unreachable.append(address)
                 continue
             }
+            if let name = page["patroni"]?["name"]?.string { members.insert(name) }
             if page["role"] == "primary", page["state"] == "running" { hasRunningPrimary = true }
             if let identifier = page["database_system_identifier"]?.string { systemIdentifiers.insert(identifier) }
         }

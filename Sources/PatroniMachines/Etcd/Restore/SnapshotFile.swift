@@ -11,6 +11,7 @@ struct SnapshotFile: Sendable {
         /// Nil if the snapshot does not contain the cluster.
         var systemIdentifier: String?
         var isUpgradeUnderway = false
+        var members: Set<String> = []
     }
 
     let host: Host
@@ -35,12 +36,18 @@ struct SnapshotFile: Sendable {
         // etcd 3.4 has no etcdutl, and the etcdctl of 3.6 cannot restore.
         let tool = Machine.findProgram("etcdutl") == nil ? "etcdctl" : "etcdutl"
         let cluster = peers.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: ",")
-        try await host.tools.run(
-            [
-                tool, "snapshot", "restore", path, "--data-dir", directory, "--name", address, "--initial-cluster",
-                cluster,
-                "--initial-advertise-peer-urls", peers[address] ?? "", "--initial-cluster-token", token,
-            ] + (skipsHashCheck ? ["--skip-hash-check"] : []), within: .seconds(600))
+        do throws(MachineFailure) {
+            try await host.tools.run(
+                [
+                    tool, "snapshot", "restore", path, "--data-dir", directory, "--name", address, "--initial-cluster",
+                    cluster,
+                    "--initial-advertise-peer-urls", peers[address] ?? "", "--initial-cluster-token", token,
+                ] + (skipsHashCheck ? ["--skip-hash-check"] : []), within: .seconds(600))
+        } catch {
+            throw MachineFailure(
+                "could not restore the snapshot \"\(path)\": \(error)\nHINT: A missing hash usually means that the file is "
+                    + "truncated. Use --skip-hash-check only for a copy of etcd's database file.")
+        }
     }
 
     /// Starts a private etcd on a restored copy in `scratch`, which proves that the installed version can use the snapshot.
@@ -99,9 +106,14 @@ struct SnapshotFile: Sendable {
             let row = try await admin.call(url, "kv/range", ["key": key])["kvs"]?.array?.first
             return String(decoding: (row?["value"]).base64Bytes, as: UTF8.self)
         }
+        let members = rows.compactMap { row -> String? in
+            let parts = String(decoding: row["key"].base64Bytes, as: UTF8.self).split(separator: "/").map(String.init)
+            return Array(parts.dropLast().suffix(2)) == [scope, "members"] ? parts.last : nil
+        }
         let upgrade = try await value(ClusterKey.upgrade)
         return Contents(
             systemIdentifier: try await value(ClusterKey.initialize),
-            isUpgradeUnderway: upgrade.map { MajorUpgrade(stored: $0)?.isUnderway ?? true } ?? false)
+            isUpgradeUnderway: upgrade.map { MajorUpgrade(stored: $0)?.isUnderway ?? true } ?? false,
+            members: Set(members))
     }
 }
