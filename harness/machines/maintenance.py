@@ -34,6 +34,8 @@ def fingerprint(machine):
 
 def shift_care_clock(machine, days):
     """Restarts patroni-care with a wall clock that is wrong by so many days."""
+    if not (library := machine.site.shared / 'clock.so').exists():
+        call('cc', '-shared', '-fPIC', '-o', library, '-xc', '-', input=SHIFTED_CLOCK)
     settings = f'LD_PRELOAD=/mnt/clock.so OFFSET={days * 86400}' if days else ''
     machine.run('mkdir -p /run/systemd/system/patroni-care.service.d; cd /run/systemd/system/patroni-care.service.d;'
                 f" printf '[Service]\\nEnvironment={settings}\\n' > clock.conf;"
@@ -58,7 +60,6 @@ def check_sandboxes(machine):
 
 
 def certificates(site):
-    call('cc', '-shared', '-fPIC', '-o', site.shared / 'clock.so', '-xc', '-', input=SHIFTED_CLOCK)
     machines, _ = cluster(site, 2, 1)
     pg1, pg2, witness = machines
     healthy([pg1, pg2], machines)
@@ -90,7 +91,10 @@ def certificates(site):
     shows(pg2, METRICS, 'patroni_etcd_healthy_voters{scope="shop",name="pg2"} 2')
     pg1.boot()
     healthy([pg1, pg2], machines)
-    pg1.run('journalctl -u patroni | grep -i rewind', loud=True)
+    pg1.run('journalctl -u patroni | grep "running pg_rewind.*sslmode=verify-full"')
+    # After a boot, the service has to create its lock file, which it needs to record etcd's versions.
+    pg1.run('rm /etc/patroni-etcd/versions.json')
+    until(lambda: pg1.run('test -s /etc/patroni-etcd/versions.json'))
 
     say('etcd 3.6 is refused while it is running, and at its next start')
     witness.run("cp /usr/bin/etcd /opt; rm /usr/bin/etcd; printf '#!/bin/sh\\necho etcd Version: 3.6.4\\n' > /usr/bin/etcd;"
@@ -172,6 +176,15 @@ def mixed(site):
     witness.run('dpkg -i /mnt/patroni-swift.deb')
     until(lambda: witness.run(f'! test -e {CA_KEY}'), 120)
     witness.run('systemctl restart patroni-etcd')
+    shows(pg2, f'{CONTROL} why', 'Nothing to do')
+
+    say('the earlier version issues certificates that are not valid yet, and the upgrade replaces them')
+    verify = f'openssl verify -CAfile /etc/patroni/tls/ca.crt {MEMBER} /etc/patroni-etcd/etcd.pem'
+    shift_care_clock(pg1, 300)
+    shows(pg1, verify, 'not yet valid')
+    shift_care_clock(pg1, 0)
+    pg1.run('dpkg -i /mnt/patroni-swift.deb')
+    until(lambda: pg1.run(verify))
     shows(pg2, f'{CONTROL} why', 'Nothing to do')
 
     say('an earlier version joins through a current one')
