@@ -9,7 +9,7 @@ import PatroniCore
 ///
 /// Every change asks ``Permission/current`` right before it happens. Long tasks ask again: one that has started a primary too
 /// late stops it. `ServerContract` in the tests holds all servers to that.
-package protocol ManagedServer: Sendable {
+package protocol ManagedServer: UpgradableServer {
     /// The state of the data directory and the server. A standby on another timeline than `leaderTimeline` looks twice.
     func look(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook
     /// The final check before an unresponsive primary is killed. Normally takes a fraction of the time until `deadline`.
@@ -95,25 +95,6 @@ package protocol ManagedServer: Sendable {
     func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure)
     /// One of the server's parameters, with everything that sets it; nil: no answer, or no such parameter.
     func parameter(_ name: String, by deadline: Moment) async -> ParameterReading?
-    /// Can this member go to a new major version? Changes nothing.
-    func examine(_ question: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport
-
-    // A major upgrade, in this order. Until it is opened the old database can be led with again.
-    func prepareUpgrade(_ question: UpgradeQuestion, by deadline: Moment) async throws(JobFailure)
-    /// Returns the new database's identifier.
-    func convert(by deadline: Moment) async throws(JobFailure) -> SystemIdentifier
-    /// The new database takes the old one's place; then the configuration has to be read again.
-    func openUpgraded() async throws(JobFailure)
-    func withdrawUpgrade() async throws(JobFailure)
-    /// Before the first look: what an agent that was killed during an upgrade has left is withdrawn, as far as the store need not
-    /// be asked. That takes some seconds.
-    func findInterruptedUpgrade() async
-    /// Collects what the planner needs.
-    func analyze(by deadline: Moment) async throws(JobFailure)
-    /// Where the programs of the cluster's new version are; nil: the ones in use will do.
-    func findPrograms(_ question: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String?
-    /// From now on these count; the configuration has to be read again.
-    func usePrograms(in folder: String) async throws(JobFailure)
 
     /// The history of the current timeline, from the server's own file; nil on timeline 1 or when unreadable.
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory?
@@ -123,9 +104,6 @@ package protocol ManagedServer: Sendable {
 extension ManagedServer {
     package func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
     package func tryWriting(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? { nil }
-    package func examine(_ question: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
-        UpgradeReport([UpgradeFinding(.obstacle, "this server can't be upgraded")])
-    }
     package func checkLiveness(by deadline: Moment) async -> Liveness { .noSign }
     package func resumeReplay(by deadline: Moment) async {}
     package func keepLoss(comparedWith leader: Upstream) async {}
@@ -138,24 +116,6 @@ extension ManagedServer {
     package func answers(_ member: Member, by deadline: Moment) async -> Bool { true }
     package func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? { nil }
     package func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }
-}
-
-/// Defaults for a server that has one version for ever.
-extension ManagedServer {
-    package func prepareUpgrade(_ question: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) {
-        throw JobFailure("this server can't be upgraded")
-    }
-    package func convert(by deadline: Moment) async throws(JobFailure) -> SystemIdentifier {
-        throw JobFailure("this server can't be upgraded")
-    }
-    package func openUpgraded() async throws(JobFailure) {}
-    package func withdrawUpgrade() async throws(JobFailure) {}
-    package func findInterruptedUpgrade() async {}
-    package func analyze(by deadline: Moment) async throws(JobFailure) {}
-    package func findPrograms(_ question: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String? {
-        nil
-    }
-    package func usePrograms(in folder: String) async throws(JobFailure) {}
 }
 
 /// Defaults for a server without a remote cluster.
@@ -191,6 +151,8 @@ package struct ServerLook: Sendable {
     package var connectAddress: Endpoint?
     /// An agent that was killed has left a new database, and whether it counts is for the store to say.
     package var convertedDatabase: SystemIdentifier?
+    /// A copy of the cluster from before a major upgrade is waiting for its deletion.
+    package var hasRetiredCopy = false
     /// The postmaster received a promotion request, possibly from an earlier agent, and has not been seen as a primary since.
     package var hasPromotionRequest = false
     /// This agent or an earlier one has suspended the postmaster.

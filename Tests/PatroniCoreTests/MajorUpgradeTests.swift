@@ -61,7 +61,7 @@ import Testing
     ) {
         var plan = Self.plan(step)
         plan.problem = "it's \"quoted\""
-        plan.programs = "/opt/17/bin"
+        (plan.programs, plan.oldTimeline, plan.advice) = ("/opt/17/bin", Timeline(3), ["run ALTER EXTENSION"])
         #expect(MajorUpgrade(stored: plan.json.text()) == plan)
     }
 
@@ -88,6 +88,40 @@ import Testing
         // A cluster that was made anew under the same path has an identity of its own.
         cluster.initialize = InitializeKey(stored: "7000000000000000003")
         #expect(cluster.identifier == SystemIdentifier("7000000000000000003"))
+    }
+
+    @Test func `a replica is a second copy once it has replayed what the new primary had`() {
+        var cluster = Scene.healthy.cluster
+        cluster.upgrade = Self.plan(.done)
+        cluster.upgrade?.oldTimeline = Timeline(3)
+        var copy = SecondCopy()
+        for index in 1...2 { cluster.members[index].replayedPosition = LSN(.max) }
+        #expect(copy.replicas(in: cluster).isEmpty, "these member keys are from before the upgrade")
+        (cluster.members[0].timeline, cluster.members[0].position) = (Timeline(4), LSN(500))
+        (cluster.members[1].timeline, cluster.members[1].replayedPosition) = (Timeline(4), LSN(400))
+        #expect(copy.replicas(in: cluster).isEmpty)
+        (cluster.members[0].position, cluster.members[1].replayedPosition) = (LSN(900), LSN(500))
+        #expect(copy.replicas(in: cluster).map(\.name) == ["pg2"])
+        cluster.members[1].replicationState = nil
+        #expect(copy.replicas(in: cluster).isEmpty)
+    }
+
+    @Test func `an older agent on any member prevents the upgrade`() {
+        var cluster = Scene.healthy.cluster
+        for index in 0...1 { cluster.members[index].upgradeProtocol = MajorUpgrade.protocolVersion }
+        cluster.members = cluster.members.map { Member(name: $0.name, object: $0.json) }
+        #expect(cluster.outdatedAgentsObstacle?.contains("on pg3 is") == true)
+        cluster.members.removeLast()
+        #expect(cluster.outdatedAgentsObstacle == nil)
+    }
+
+    @Test func `a stalled upgrade is the headline, also without a leader`() {
+        var facts = Scene.healthy
+        facts.cluster.upgrade = Self.plan(.open).stalled("could not rename the directory")
+        facts.cluster.leader = nil
+        let headline = Assessment(facts).headline
+        #expect(headline.level == .bad && headline.items.contains { $0.hasSuffix("could not rename the directory") })
+        #expect(facts.cluster.upgrade?.at(.analyze).problem == nil)
     }
 
     @Test func `members tell each other what they have found`() {

@@ -177,6 +177,23 @@ import Testing
         }
     }
 
+    @Test func `a backup from before a major upgrade is replaced by a base backup`() async throws {
+        let one = try TestMember("one")
+        let two = try TestMember("two") { settings in
+            let data = settings.dataDirectory
+            settings.replicaMethods = ["backup"]
+            settings.methods = [
+                "backup": ["command": .string("/bin/sh -c 'mkdir \(data); echo 12 > \(data)/PG_VERSION'")]
+            ]
+        }
+        try await withMembers(one, two) {
+            try await one.bootstrap()
+            let creation = ReplicaCreation(two.server, two.programs, logger: testLogger)
+            #expect(try await creation.create(from: one.endpoint) == "basebackup")
+            #expect(DataDirectoryVersion.read(two.server.files.data) == two.server.version / 10000)
+        }
+    }
+
     @Test func `a copy that is cancelled ends at once`() async throws {
         let member = try TestMember("one") { settings in
             settings.replicaMethods = ["slow"]

@@ -1,9 +1,8 @@
-// What is read from the programs of a major upgrade, and the files that it carries over.
+// What a major upgrade reads from PostgreSQL's tools, and how it compares timelines.
 
-import Glibc
-import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniPostgres
@@ -23,22 +22,57 @@ import Testing
             backend> \t 1: ?column?\t(typeid = 25, len = -1, typmod = -1, byval = f)
             \t 1: ?column? = "setting work_mem=4096"\t(typeid = 25, len = -1, typmod = -1, byval = f)
             \t 1: ?column? = "setting search_path="$user", public"\t(typeid = 25, len = -1, typmod = -1, byval = f)
-            \t 1: ?column? = "extension uuid-ossp"\t(typeid = 25, len = -1, typmod = -1, byval = f)
+            \t 1: ?column? = "extension uuid-ossp=1.1"\t(typeid = 25, len = -1, typmod = -1, byval = f)
             """
         let offer = VersionOffer(singleUserOutput: text)
         #expect(offer.defaults == ["work_mem": "4096", "search_path": "\"$user\", public"])
-        #expect(offer.extensions == ["uuid-ossp"])
-        #expect(offer.has("Work_Mem") && offer.has("my.own") && !offer.has("db_user_namespace"))
+        #expect(offer.extensions == ["uuid-ossp": "1.1"])
         #expect(offer.changedDefaults(from: ["work_mem": "1024", "search_path": ""]) == ["work_mem 1024 → 4096"])
     }
 
-    @Test func `settings that the new version lacks become comments`() {
-        let files = CarriedFiles(old: "", new: "", offer: VersionOffer(defaults: ["work_mem": ""]))
-        let text = "# a comment\nwork_mem = 1MB\n  vacuum_defer_cleanup_age=5\ninclude_dir 'conf.d'\nmy.own = 1\n"
+    @Test func `the advice of pg_upgrade is extracted without the steps around it`() {
+        let output = """
+            Creating script to delete old cluster                         ok
+            Checking for extension updates                                notice
+
+            Your installation contains extensions that should be updated.  The file
+                update_extensions.sql
+            will update these extensions.
+
+            Upgrade Complete
+            ----------------
+                ./delete_old_cluster.sh
+            """
         #expect(
-            files.known(text)
-                == "# a comment\nwork_mem = 1MB\n# not in this version:   vacuum_defer_cleanup_age=5\n"
-                + "include_dir 'conf.d'\nmy.own = 1\n")
+            PgUpgrade.advice(in: output) == [
+                "Your installation contains extensions that should be updated.  The file update_extensions.sql "
+                    + "will update these extensions."
+            ])
+    }
+
+    /// Timeline 1 ended at 100, timeline 2 at 200, and timeline 4 was upgraded.
+    @Test func `a returning member's fork is where its history left the upgraded one`() {
+        func rows(_ ends: [(UInt32, UInt64)]) -> [TimelineHistory.Row] {
+            ends.map { TimelineHistory.Row(timeline: Timeline($0), switchpoint: LSN($1), reason: "") }
+        }
+        func fork(_ timeline: UInt32, _ own: [(UInt32, UInt64)]) -> [UInt64]? {
+            UpgradeTimeline.fork(
+                of: Timeline(timeline), own: rows(own), upgraded: rows([(1, 100), (2, 200), (4, 900)])
+            )
+            .map { [UInt64($0.timeline.rawValue), $0.position.rawValue] }
+        }
+        #expect(fork(4, [(1, 100), (2, 200)]) == nil)
+        #expect(fork(1, []) == [1, 100])
+        #expect(fork(2, [(1, 100)]) == [2, 200])
+        #expect(fork(3, [(1, 100), (2, 150)]) == [2, 150])
+        #expect(fork(3, [(1, 100), (2, 200)]) == [2, 200])
+        #expect(fork(2, [(1, 120)]) == [1, 100])
+        #expect(fork(5, [(1, 100), (2, 200), (4, 500)]) == [4, 500])
+    }
+
+    @Test func `mount points are read with their escapes`() {
+        let table = "22 1 8:1 / / rw - ext4 /dev/sda1 rw\n23 22 8:2 / /srv/my\\040data rw - xfs /dev/sda2 rw\n"
+        #expect(UpgradeLayout.mountPoints(Array(table.utf8)).map(\.string) == ["/", "/srv/my data"])
     }
 
     @Test func `pg_upgrade's complaint is told in one line`() {
@@ -57,72 +91,5 @@ import Testing
         let text = PgUpgrade.complaint(result, ["could not load library \"$libdir/hstore\""])
         #expect(text.hasPrefix("Checking for presence of required libraries") && text.hasSuffix("hstore\""))
         #expect(!text.contains("cluster versions") && !text.contains("\n"))
-    }
-}
-
-/// The folders that change places, without a database in them.
-@Suite struct ConvertedDatabaseTests {
-    private func with(_ body: (String) async throws -> Void) async throws {
-        var template = Array("/tmp/upgrade-XXXXXX".utf8CString)
-        let folder = String(cString: try #require(mkdtemp(&template)))
-        let data = "\(folder)/data"
-        for path in ["\(data)/global", "\(data).upgrade/data/global"] { try FileTree.create(path) }
-        try DurableFile.write("\(data)/PG_VERSION", "15\n")
-        try DurableFile.write("\(data).upgrade/data/PG_VERSION", "17\n")
-        do { try await body(data) } catch {
-            try FileTree.remove(folder)
-            throw error
-        }
-        try FileTree.remove(folder)
-    }
-
-    private func converted() throws -> ConvertedDatabase {
-        ConvertedDatabase(
-            identifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15, programs: "/usr/17/bin")
-    }
-
-    @Test(arguments: 0...3) func `interrupted after any step, the exchange can be repeated`(_ steps: Int) async throws {
-        try await with { data in
-            let converted = try converted()
-            try converted.write(beside: data)
-            #expect(ConvertedDatabase.read(data) == converted)
-            if steps > 0 { try DurableFile.move(data, to: "\(data)-old-15") }
-            if steps > 1 { try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: data) }
-            if steps > 2 { try DurableFile.move("\(data).upgrade/data", to: data) }
-            _ = try converted.takePlace(of: data, programs: "/usr/15/bin")
-            #expect(try FileReading.text("\(data)/PG_VERSION") == "17\n")
-            #expect(try FileReading.text("\(data)-old-15/PG_VERSION") == "15\n")
-            #expect(!FileReading.exists("\(data).upgrade"))
-            #expect(ConvertedDatabase.read(data) == nil)
-            #expect(ProgramsNote.read(data) == ProgramsNote(configured: "/usr/15/bin", folder: "/usr/17/bin"))
-        }
-    }
-
-    @Test func `the old control file comes back, and a living one stays`() async throws {
-        try await with { data in
-            let control = "\(data)/global/pg_control"
-            try DurableFile.write(control + ".old", "old")
-            try ConvertedDatabase.reviveOld(data)
-            #expect(try FileReading.text(control) == "old")
-            try DurableFile.write(control + ".old", "older")
-            try ConvertedDatabase.reviveOld(data)
-            #expect(try FileReading.text(control) == "old")
-        }
-    }
-
-    @Test func `the configuration's bin_dir gives way until somebody changes it`() async throws {
-        try await with { data in
-            try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: data)
-            // The second upgrade finds the first one's programs in use.
-            try ProgramsNote.write("/usr/18/bin", insteadOf: "/usr/17/bin", for: data)
-            func folder(_ configured: String) throws -> String? {
-                let file = "\(data)/patroni.yml"
-                try DurableFile.write(file, "postgresql: {data_dir: '\(data)', bin_dir: '\(configured)'}\n")
-                return try ConfigurationLoader(path: file, environment: [:]).load().values["postgresql"]?["bin_dir"]?
-                    .string
-            }
-            #expect(try folder("/usr/15/bin") == "/usr/18/bin")
-            #expect(try folder("/usr/19/bin") == "/usr/19/bin")
-        }
     }
 }

@@ -11,23 +11,31 @@ struct UpgradeCheck {
     private(set) var cluster = UpgradeReport()
     private(set) var members: [(name: MemberName, report: UpgradeReport)] = []
 
-    /// Asks all members at once; each tries the new version on its machine.
-    init(_ view: ClusterView, _ question: UpgradeQuestion, _ session: ControlSession) async {
-        let answers = await view.cluster.members.askAll { await Self.ask($0, question, session) }
+    /// All members rehearse at the same time.
+    init(_ view: ClusterView, _ question: UpgradeQuestion, reinitializesManually: Bool, _ session: ControlSession) async
+    {
+        let members = view.cluster.outdatedAgentsObstacle == nil ? view.cluster.members : []
+        let answers = await members.askAll { await Self.ask($0, question, session) }
         self.init(
-            view, version: question.version, answers: answers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
+            view, version: question.version, reinitializesManually: reinitializesManually,
+            answers: answers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
     }
 
-    init(_ view: ClusterView, version: Int, answers: [(name: MemberName, report: UpgradeReport)]) {
+    init(
+        _ view: ClusterView, version: Int, reinitializesManually: Bool = false,
+        answers: [(name: MemberName, report: UpgradeReport)]
+    ) {
         (self.version, leader, members) = (version, view.leaderName, answers)
         lookAtCluster(view)
         lookAtReceivers(view)
+        checkReplicas(reinitializesManually: reinitializesManually)
     }
 
     var isPossible: Bool { cluster.isPossible && members.allSatisfy { $0.report.isPossible } }
     var pause: Duration? { members.first { $0.name == leader }?.report.pause }
 
     private mutating func lookAtCluster(_ view: ClusterView) {
+        if let obstacle = view.cluster.outdatedAgentsObstacle { cluster.note(.obstacle, obstacle) }
         if leader == nil { cluster.note(.obstacle, "no member leads: patronictl why tells more") }
         if view.settings.isPaused { cluster.note(.obstacle, "the cluster is in maintenance mode: patronictl resume") }
         if view.isCitus { cluster.note(.obstacle, "the groups of a Citus cluster are upgraded by hand, all at once") }
@@ -39,6 +47,21 @@ struct UpgradeCheck {
         }
         if view.settings.isSynchronous, view.settings.isSynchronousModeStrict, view.cluster.members.count > 1 {
             cluster.note(.notice, "synchronous_mode_strict: commits wait until the first replica has been copied")
+        }
+    }
+
+    private mutating func checkReplicas(reinitializesManually: Bool) {
+        if Set(members.compactMap(\.report.oldVersion)).count > 1 {
+            cluster.note(
+                .obstacle, "the members are running different major versions. Wait for the last upgrade to finish")
+        }
+        let space = members.compactMap(\.report.hasSpaceForBothClusters)
+        guard !space.isEmpty, !space.contains(true) else { return }
+        let fact = "no replica has space for the old and the new cluster, so none would follow the upgraded primary"
+        if reinitializesManually {
+            cluster.note(.notice, "\(fact). Run patronictl reinit on one replica after the upgrade")
+        } else {
+            cluster.note(.obstacle, "\(fact). Free space on one replica, or use --manual-reinit")
         }
     }
 
@@ -61,16 +84,17 @@ struct UpgradeCheck {
         func obstacle(_ text: String) -> UpgradeReport { UpgradeReport([UpgradeFinding(.obstacle, text)]) }
         do throws(HTTPFailure) {
             let answer = try await session.send(
-                .post, "upgrade", to: member, body: question.json, within: .seconds(130))
+                .post, "upgrade", to: member, body: question.json,
+                within: UpgradeQuestion.rehearsalTimeout + .seconds(60))
             if answer.status == 501 || answer.status == 404 {
-                return obstacle("its program knows no upgrades: install this version of patroni there first")
+                return obstacle("the agent does not support upgrades. Install this release on the member")
             }
             guard answer.isSuccess, let report = answer.json.flatMap(UpgradeReport.init(json:))
             else {
-                return obstacle("it answers \(answer.status): \(answer.text.prefix(200))")
+                return obstacle("the agent returned status \(answer.status): \(answer.text.prefix(200))")
             }
             return report
-        } catch { return obstacle("it doesn't answer, and all members have to take part: \(error)") }
+        } catch { return obstacle("the agent is not responding: \(error)") }
     }
 
     /// Obstacles are marked, so that they are found in a long list.
@@ -82,8 +106,10 @@ struct UpgradeCheck {
                 lines.append("\(name)  \(mark.padded(max(6, mark.count))) \(finding.text)")
             }
         }
-        if !isPossible { return lines + ["", "The upgrade can't begin: see what is marked NO. Nothing has changed."] }
-        let away = pause.map { "about \($0.wholeSeconds) s" } ?? "some seconds"
-        return lines + ["", "The upgrade to PostgreSQL \(version) can begin. Writes will be away for \(away)."]
+        if !isPossible {
+            return lines + ["", "The upgrade cannot begin: see the lines marked NO. Nothing has changed."]
+        }
+        let away = pause.map { "\($0.wholeSeconds) s" } ?? "unknown"
+        return lines + ["", "The upgrade to PostgreSQL \(version) can begin. Estimated write downtime: \(away)."]
     }
 }

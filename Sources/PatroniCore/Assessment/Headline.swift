@@ -61,9 +61,18 @@ extension Assessment {
             HeadlineRule("nothing-known") { now in now.members.isEmpty ? now.nothingKnown : nil },
             HeadlineRule("no-agent-answers") { now in now.answering.isEmpty ? now.noAgentAnswers : nil },
             HeadlineRule("store-is-gone") { now in now.isStoreGone ? now.withoutStore : nil },
+            HeadlineRule("major-upgrade-stalled") { now in
+                guard let plan = now.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else { return nil }
+                return Headline(
+                    .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.version) is stalled.",
+                    "Correct the cause on that node, and the upgrade continues.", items: [plan.text])
+            },
             HeadlineRule("nobody-leads") { now in now.leader == nil ? now.withoutLeader : nil },
             HeadlineRule("major-upgrade") { now in
                 guard let plan = now.facts.cluster.upgrade, plan.isUnderway else { return nil }
+                if !plan.isAway, now.facts.answers.values.contains(where: { $0.writes?.isBlocked == true }) {
+                    return nil
+                }
                 let writes = plan.isAway ? "Writes wait" : "Writes work"
                 return Headline(
                     plan.isAway ? .bad : .warning, "\(writes). The cluster is going to PostgreSQL \(plan.version).",

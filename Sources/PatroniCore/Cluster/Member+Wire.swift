@@ -26,6 +26,7 @@ extension Member {
         if isPaused { out["pause"] = true }
         out["guards"] = guards.map(JSON.string)
         out["sealing"] = sealing.map { .object($0.json) }
+        out["upgrade_protocol"] = upgradeProtocol.map { .int(Int64($0)) }
         out["instance"] = instance?.json
         out["contender"] = contender?.json
         return out
@@ -69,6 +70,7 @@ extension Member {
         isPaused = object["pause"]?.bool ?? false
         guards = object["guards"]?.string
         sealing = object["sealing"]?.object.map { SealingNotice($0) }
+        upgradeProtocol = object["upgrade_protocol"]?.int.map { Int($0) }
         instance = object["instance"].flatMap(AgentInstance.init(json:))
         contender = object["contender"].flatMap(AgentInstance.init(json:))
     }

@@ -36,6 +36,8 @@ package struct Member: Sendable, Hashable, Codable {
     package var instance: AgentInstance?
     /// Another agent process with the same name, which has found this key.
     package var contender: AgentInstance?
+    /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
+    package var upgradeProtocol: Int?
 
     package init(name: MemberName) { self.name = name }
 

@@ -6,7 +6,7 @@
 /// The key stays when all is done: a member that was away finds out from it why its database is not the cluster's any more.
 package struct MajorUpgrade: Sendable, Hashable, Codable {
     package enum Step: String, Sendable, Hashable, Codable, CaseIterable {
-        /// A new, empty database is made beside the old one, and pg_upgrade looks at both. Clients notice nothing.
+        /// The leader rehearses the upgrade and creates the empty new cluster. Clients are not affected.
         case prepare
         /// The primary stops. Standbys receive all it has written.
         case stop
@@ -35,7 +35,16 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     /// Both are known once the new database is open.
     package var oldIdentifier: SystemIdentifier?
     package var newIdentifier: SystemIdentifier?
+    /// The last timeline of the old cluster. Nil if an earlier release has upgraded it: the new one then begins on timeline 1.
+    package var oldTimeline: Timeline?
+    /// Why the upgrade has failed, or why the step ``Step/open`` is not making progress.
     package var problem: String?
+    /// What the operator has to do after the upgrade.
+    package var advice: [String]?
+
+    /// Agents publish this in their member keys. Those of version 1 published nothing: they convert without a rehearsal, and
+    /// delete their old data at once.
+    package static let protocolVersion = 2
 
     /// After so many interruptions something is wrong that another attempt won't change.
     package static let maximumAttempts = 5
@@ -67,14 +76,16 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     package var text: String {
         let who = leader?.text ?? "the primary"
         return switch step {
-        case .prepare: "\(who) prepares the new database; clients notice nothing"
-        case .stop: "\(who) stops, and writes wait"
-        case .convert: "pg_upgrade runs on \(who), and writes wait"
-        case .open: "\(who) starts with the new version"
-        case .analyze: "writes work again; \(who) collects statistics, and replicas copy it"
+        case .prepare: "\(who) is preparing the new cluster; clients are not affected"
+        case .stop: "\(who) is stopping; writes are unavailable"
+        case .convert: "pg_upgrade is running on \(who); writes are unavailable"
+        case .open:
+            problem.map { "\(who) could not start the new version and keeps trying: \($0)" }
+                ?? "\(who) is starting the new version"
+        case .analyze: "\(who) is running the new version and collecting statistics; replicas are copying it"
         case .done: "done"
-        case .failed: "not done, and nothing has changed: \(problem ?? "no reason")"
-        case .cancelled: "called off, and nothing has changed"
+        case .failed: "failed, and the cluster keeps its old version: \(problem ?? "no reason")"
+        case .cancelled: "cancelled, and the cluster keeps its old version"
         }
     }
 
@@ -93,7 +104,14 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
 
     package func at(_ step: Step) -> MajorUpgrade {
         var next = self
-        next.step = step
+        (next.step, next.problem) = (step, nil)
+        return next
+    }
+
+    /// The step stays, because there is no way back from it.
+    package func stalled(_ why: String) -> MajorUpgrade {
+        var next = self
+        next.problem = why
         return next
     }
 
@@ -157,7 +175,9 @@ extension MajorUpgrade {
         attempts = Int(min(max(0, json["attempts"]?.int ?? 0), 1000))
         oldIdentifier = json["old_identifier"]?.string.flatMap(SystemIdentifier.init)
         newIdentifier = json["new_identifier"]?.string.flatMap(SystemIdentifier.init)
+        oldTimeline = json["old_timeline"]?.int.flatMap(Timeline.init(number:))
         problem = json["problem"]?.string
+        advice = json["advice"]?.array?.compactMap(\.string)
     }
 
     package var json: JSONObject {
@@ -169,11 +189,21 @@ extension MajorUpgrade {
             ("new_identifier", newIdentifier?.text), ("problem", problem),
         ]
         for (name, text) in texts { if let text { out[name] = .string(text) } }
+        out["old_timeline"] = oldTimeline.map { .int(Int64($0.rawValue)) }
+        out["advice"] = advice.map { .array($0.map(JSON.string)) }
         return out
     }
 }
 
 extension Cluster {
+    /// Why the agents of this cluster cannot upgrade it safely; nil if they can.
+    package var outdatedAgentsObstacle: String? {
+        let names = members.filter { ($0.upgradeProtocol ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
+        if names.isEmpty { return nil }
+        return
+            "the agent on \(names.listed("and")) is too old for a safe upgrade. Install this release there and restart it"
+    }
+
     /// The identity of the cluster's database. Between the decision for the new database and its entry in `initialize` the
     /// former counts.
     package var identifier: SystemIdentifier? {

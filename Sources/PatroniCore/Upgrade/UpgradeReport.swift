@@ -26,6 +26,9 @@ package struct UpgradeQuestion: Sendable, Hashable {
     /// Where the new programs are on all members; nil: each member finds them.
     package var programs: String?
 
+    /// A rehearsal restores the schema twice, which takes long if it is large.
+    package static let rehearsalTimeout: Duration = .seconds(3600)
+
     package init(version: Int, programs: String? = nil) {
         self.version = version
         self.programs = programs
@@ -54,10 +57,13 @@ package struct UpgradeReport: Sendable, Hashable {
 
     /// Who streams from this member, by `application_name`.
     package var receivers: [String] = []
+    /// Whether a replica can keep the old cluster while it copies the new one; nil on the primary.
+    package var hasSpaceForBothClusters: Bool?
 
     package init(_ findings: [UpgradeFinding] = []) { self.findings = findings }
 
-    package var isPossible: Bool { !findings.contains { $0.weight == .obstacle } }
+    package var firstObstacle: String? { findings.first { $0.weight == .obstacle }?.text }
+    package var isPossible: Bool { firstObstacle == nil }
 
     package mutating func note(_ weight: UpgradeFinding.Weight, _ text: String) {
         findings.append(UpgradeFinding(weight, text))
@@ -75,6 +81,7 @@ package struct UpgradeReport: Sendable, Hashable {
         programs = json["bin_dir"]?.string
         pause = json["pause"]?.int.map { .seconds($0) }
         receivers = json["receivers"]?.array?.compactMap(\.string) ?? []
+        hasSpaceForBothClusters = json["space_for_both"]?.bool
     }
 
     package var json: JSONObject {
@@ -83,6 +90,20 @@ package struct UpgradeReport: Sendable, Hashable {
                 findings.map { .object(["weight": .string($0.weight.rawValue), "text": .string($0.text)]) }),
             "old_version": oldVersion.map { .int(Int64($0)) } ?? .null, "bin_dir": .init(programs),
             "pause": pause.map { .int($0.wholeSeconds) } ?? .null, "receivers": .array(receivers.map { .string($0) }),
+            "space_for_both": hasSpaceForBothClusters.map { .bool($0) } ?? .null,
         ]
+    }
+}
+
+/// What the leader knows once pg_upgrade has succeeded.
+package struct ConversionResult: Sendable, Hashable {
+    package var identifier: SystemIdentifier
+    /// The last timeline of the old cluster.
+    package var oldTimeline: Timeline
+    /// What the operator has to do afterwards.
+    package var advice: [String]
+
+    package init(identifier: SystemIdentifier, oldTimeline: Timeline, advice: [String]) {
+        (self.identifier, self.oldTimeline, self.advice) = (identifier, oldTimeline, advice)
     }
 }

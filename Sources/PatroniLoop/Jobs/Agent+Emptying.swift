@@ -24,7 +24,7 @@ extension Agent {
         }
     }
 
-    private func reasonToKeepData(_ source: CloneSource) async -> String? {
+    func reasonToKeepData(_ source: CloneSource) async -> String? {
         await whatIsMissing(for: source).map { "nothing is thrown away, as \($0)" }
     }
 

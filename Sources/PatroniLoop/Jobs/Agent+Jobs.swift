@@ -85,6 +85,8 @@ extension Agent {
             case .promote: return try await promote()
             case .demote(let demotion): try await demote(demotion)
             case .restart(let timeout): try await restart(timeout: timeout)
+            case .reinitialize where hasOldCluster, .reinitializeFromLeader where hasOldCluster:
+                try await replaceOldCluster()
             case .reinitialize(let source):
                 _ = try await programsOfNewVersion()
                 try await empty(for: source)

@@ -14,6 +14,8 @@ struct JobRunner: Sendable {
     private var ended: [Ended] = []
     /// The outcome of the running job, for the caller that began it.
     private var ending = PendingAnswer<JobOutcome>()
+    /// An operator has requested the current job.
+    private(set) var isRequested = false
 
     struct Ended: Sendable {
         var job: Job
@@ -33,11 +35,14 @@ struct JobRunner: Sendable {
         guard current == nil else { return nil }
         current = JobUnderway(job: job, since: now)
         count += 1
+        isRequested = false
         (permission, ending) = (Permission(), PendingAnswer())
         return Order(number: count, permission: permission, ending: ending)
     }
 
     mutating func runs(in task: Task<Void, Never>) { self.task = task }
+
+    mutating func markRequested() { isRequested = true }
 
     /// What the job does can't be undone any more.
     mutating func isPastReturn() { current?.isPastReturn = true }

@@ -18,7 +18,7 @@ extension Agent {
         // Without an answer from the store there is nothing to publish (HA-043), and no time to wait for another answer.
         if cluster != nil, turn.facts.failsafe == nil { await publishToStore() }
         arrangeSlots()
-        analyzeUpgraded()
+        continueUpgrade()
         compareNodes()
         remindReceiver()
         askUpstream()
@@ -91,6 +91,7 @@ extension Agent {
         member.isPaused = settings.isPaused
         member.guards = parts.leaseGuard.summary
         member.sealing = sealingNotice
+        member.upgradeProtocol = MajorUpgrade.protocolVersion
         if lease.isValid(at: now) { member.sealing?.unanswered = contact.heartbeatFailures.names }
         member.pendingRestart = !look.pendingRestart.isEmpty
         member.pendingRestartReason = look.pendingRestart.isEmpty ? nil : look.pendingRestart
@@ -129,6 +130,7 @@ extension Agent {
         switch job?.job {
         case .bootstrap: stateOfBootstrap
         case .clone, .reinitialize, .reinitializeFromLeader, .bootstrapStandbyLeader: .creatingReplica
+        case .upgrade where cluster?.upgrade?.step == .prepare: stateOfServer
         case .restart, .copySlots, .upgrade: .restarting
         case .demote: .stopping
         case .start: .starting

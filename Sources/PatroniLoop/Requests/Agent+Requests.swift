@@ -119,6 +119,7 @@ extension Agent {
         case .begin(let job, let cancelling):
             if cancelling != nil { await cancelJob() }
             guard begin(job) != nil else { return Self.taken }
+            jobs.markRequested()
             record(.requested(job))
             wakeUps.wake(.request)
             return nil

@@ -83,7 +83,7 @@ package struct AgentBackend: APIBackend {
     }
 
     package func examine(_ question: UpgradeQuestion) async -> UpgradeReport {
-        await parts.server.examine(question, by: parts.time.now + .seconds(120))
+        await agent.rehearseUpgrade(question)
     }
 
     package func take(_ notice: CitusNotice) async { await agent.take(notice) }

@@ -17,6 +17,7 @@ struct StoreSight: Sendable {
     var retainedSlots = RetainedSlots()
     var duplicates: DuplicateDetector
     var rollbacks = RollbackDetector()
+    var secondCopy = SecondCopy()
 
     init(_ instance: AgentInstance) { duplicates = DuplicateDetector(instance) }
 

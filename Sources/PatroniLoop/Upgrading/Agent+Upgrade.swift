@@ -10,31 +10,76 @@ extension Agent {
     /// pg_upgrade takes as long as the schema is large.
     private static let upgradeLimit: Duration = .seconds(6 * 3600)
 
-    /// The leader's part. If it ends early, the old database leads on.
+    package func rehearseUpgrade(_ question: UpgradeQuestion) async -> UpgradeReport {
+        if let obstacle = await upgradeObstacle() { return UpgradeReport([UpgradeFinding(.obstacle, obstacle)]) }
+        return await parts.server.examine(question, by: now + UpgradeQuestion.rehearsalTimeout)
+    }
+
+    /// The agent reloads its configuration file to switch to the new binaries, so the file has to match what is rehearsed.
+    private func upgradeObstacle() async -> String? {
+        if let obstacle = cluster?.outdatedAgentsObstacle { return obstacle }
+        do throws(ConfigurationError) {
+            let loaded = try await parts.host.load(configuration.loader)
+            var reloaded = configuration
+            _ = try reloaded.adopt(loaded)
+            if reloaded.local.postgres == local.postgres { return nil }
+            return "the section \"postgresql\" of the configuration file has changed since it was loaded. "
+                + "Run patronictl reload, or undo the change. Change bin_dir only after the upgrade"
+        } catch { return "the configuration file is invalid: \(error)" }
+    }
+
+    /// The leader's part. If it fails before the commit point, the old cluster starts again.
     func upgrade() async throws(JobFailure) {
         guard let found = try await newestPlan(), found.isWanted else { return }
         let plan = try await advance(found, to: found.begun(by: me))
         if !plan.isWanted { throw JobFailure(plan.text) }
-        do throws(JobFailure) { try await convert(plan) } catch {
+        do throws(JobFailure) { try await convertUnlessAborted(plan) } catch {
             await goBack(because: error)
             throw error
         }
-        try await open()
-        try mayLead()
-        try await start(.primary)
+        do throws(JobFailure) {
+            try await open()
+            try mayLead()
+            try await start(.primary)
+        } catch {
+            await reportStall(error.explanation)
+            throw error
+        }
+    }
+
+    /// `patronictl upgrade --abort` interrupts a running tool, so that writes resume without waiting for pg_upgrade.
+    private func convertUnlessAborted(_ plan: MajorUpgrade) async throws(JobFailure) {
+        let work = ChildJob { () async throws(JobFailure) in try await self.convert(plan) }
+        let watcher = Task {
+            while !Task.isCancelled, cluster?.upgrade?.step != .cancelled {
+                await parts.time.sleep(until: now + .milliseconds(100))
+            }
+            work.cancel()
+        }
+        defer { watcher.cancel() }
+        try await work.finish(forwardingCancellation: { true })
     }
 
     private func convert(_ begun: MajorUpgrade) async throws(JobFailure) {
-        try await parts.server.prepareUpgrade(begun.question, by: now + Self.upgradeLimit)
-        guard case .holds(let control) = look.directory else { throw JobFailure("the data directory can't be read") }
-        var plan = try await advance(begun, to: begun.at(.stop))
+        if let obstacle = await upgradeObstacle() { throw JobFailure(obstacle) }
+        try await parts.server.prepareUpgrade(
+            begun.question, lastTimeline: [cluster?.timeline, cluster?.claimedTimeline].compactMap(\.self).max(),
+            by: now + Self.upgradeLimit)
+        guard case .holds(let control) = look.directory else { throw JobFailure("could not read the data directory") }
         await checkpointUnderLease()
+        var plan = try await advance(begun, to: begun.at(.stop))
         if lease.isValid(at: now) { await holdClients() }
-        try await parts.server.stop(.fast, by: nil)
+        // An abort must not leave the server in the middle of its shutdown.
+        let (server, permission) = (parts.server, Permission.current)
+        try await ChildJob { () async throws(JobFailure) in try await server.stop(.fast, by: nil) }
+            .finish(forwardingCancellation: { permission.isCalledOff })
         plan = try await advance(plan, to: plan.at(.convert))
-        let new = try await parts.server.convert(by: now + Self.upgradeLimit)
-        // The last step that can fail without a trace: from its answer on the old database is over.
-        _ = try await advance(plan, to: plan.opened(new, insteadOf: control.systemIdentifier))
+        let result = try await parts.server.convert(by: now + Self.upgradeLimit)
+        var opened = plan.opened(result.identifier, insteadOf: control.systemIdentifier)
+        (opened.oldTimeline, opened.advice) = (result.oldTimeline, result.advice)
+        // Commit point: after this DCS write the old cluster must never start.
+        _ = try await advance(plan, to: opened)
+        for text in result.advice { log.warning("upgrade to PostgreSQL \(plan.version): \(text)") }
     }
 
     /// A database that is converted already stays: whether the store has taken it for the cluster's may not be known yet.
@@ -69,6 +114,7 @@ extension Agent {
     private func advance(_ last: MajorUpgrade, to next: MajorUpgrade) async throws(JobFailure) -> MajorUpgrade {
         while true {
             try mayLead()
+            if Task.isCancelled { throw JobFailure("the upgrade was cancelled") }
             if case .written = await parts.store.writeUpgrade(next, over: last, by: storeDeadline()) { break }
             // An answer may have been lost, and the step be written all the same.
             if let read = try? await parts.store.readNewest(by: storeDeadline()) {
@@ -97,30 +143,39 @@ extension Agent {
         if read.initialize.identifier != identifier {
             _ = await parts.store.writeInitialize(identifier, by: storeDeadline())
         }
-        // The new database begins with timeline 1 again.
-        if let history = read.history, !history.rows.isEmpty {
+        // An earlier release has converted this cluster, and its history begins again.
+        if let plan = read.upgrade, plan.step == .open, plan.oldTimeline == nil, let history = read.history,
+            !history.rows.isEmpty
+        {
             _ = await parts.store.writeHistory(TimelineHistory(rows: []), over: history, by: storeDeadline())
         }
     }
 
-    /// An agent that was killed, or a job that was called off, has left a new database beside the old one. The store says which
-    /// counts. True: this turn has been used for that.
-    func settleUpgrade() async -> Bool {
-        guard job == nil, let converted = look.convertedDatabase else { return false }
-        guard let read = try? await parts.store.readNewest(by: storeDeadline()) else {
-            await parts.time.sleep(until: now + .milliseconds(200))
-            return true
+    /// Publishes why the new version is not running after the commit point.
+    private func reportStall(_ why: String) async {
+        guard let plan = try? await newestPlan(), plan.step == .open, plan.leader == me, plan.problem != why else {
+            return
         }
+        _ = await parts.store.writeUpgrade(plan.stalled(why), over: plan, by: storeDeadline())
+    }
+
+    /// Opens or withdraws a complete new cluster that a killed agent or a failed job has left, as the DCS decides. Returns true
+    /// if the turn has to begin again. After a failure the turn continues with an inaccessible data directory, so that the
+    /// member keeps reporting its state.
+    func settleUpgrade() async -> Bool {
+        guard job == nil, let converted = look.convertedDatabase, cluster != nil,
+            let read = try? await parts.store.readNewest(by: storeDeadline())
+        else { return false }
         do throws(JobFailure) {
             switch MajorUpgrade.fate(of: converted, by: read.upgrade) {
             case .open: try await open()
             case .remove: try await parts.server.withdrawUpgrade()
             }
+            return true
         } catch {
-            log.error("the interrupted upgrade: \(error)")
-            await parts.time.sleep(until: now + .seconds(1))
+            await reportStall(error.explanation)
+            return false
         }
-        return true
     }
 
     /// Before this standby is promoted with the old database: the former leader, which may still be converting its own, can't open
@@ -131,8 +186,17 @@ extension Agent {
         return outcome.isWritten ? nil : "the plan of the major upgrade has changed, or the store doesn't tell"
     }
 
-    /// Beside the turns: queries are slow without statistics, and possible.
-    func analyzeUpgraded() {
+    /// The work after the commit point. It runs beside the HA loop.
+    func continueUpgrade() {
+        analyzeUpgraded()
+        guard look.hasRetiredCopy, look.status.running != nil, let cluster,
+            !storeSight.secondCopy.replicas(in: cluster).isEmpty
+        else { return }
+        Task { await parts.server.deleteRetiredCopy() }
+    }
+
+    /// Queries are slow without statistics, but they work.
+    private func analyzeUpgraded() {
         guard let plan = cluster?.upgrade, plan.step != .done, job == nil, case .holds(let control) = look.directory,
             plan.task(own: control.systemIdentifier, leads: look.status.isPrimary && lease.isValid(at: now))
                 == .analyze,
@@ -141,16 +205,48 @@ extension Agent {
         Task {
             do throws(JobFailure) {
                 let plan = plan.step == .analyze ? plan : try await advance(plan, to: plan.at(.analyze))
+                var done = plan.at(.done)
                 do throws(JobFailure) { try await parts.server.analyze(by: now + Self.upgradeLimit) } catch {
-                    log.error("run vacuumdb --all --analyze-in-stages yourself: \(error)")
+                    let advice = "could not collect statistics: \(error). Run vacuumdb --all --analyze-in-stages"
+                    log.error("\(advice)")
+                    done.advice = (done.advice ?? []) + [advice]
                 }
-                _ = try await advance(plan, to: plan.at(.done))
+                _ = try await advance(plan, to: done)
             } catch { log.warning("the upgrade's end could not be noted yet: \(error)") }
             jobs.end(.statistics)
         }
     }
 
     // MARK: the other members
+
+    /// The data directory holds the cluster from before the upgrade.
+    var hasOldCluster: Bool {
+        guard let plan = storeSight.lastClusterWithLeader?.upgrade, case .holds(let control) = look.directory else {
+            return false
+        }
+        return plan.task(own: control.systemIdentifier, leads: false) == .copyAnew
+    }
+
+    /// Reinitializes a member that has the old cluster. Its data stay in place until the copy of the new cluster is complete.
+    func replaceOldCluster() async throws(JobFailure) {
+        guard let cluster, let plan = cluster.upgrade, let leader = cluster.leaderMember else {
+            throw JobFailure("the cluster has no leader")
+        }
+        if let why = await reasonToKeepData(.leader(leader.name)) { throw JobFailure(why) }
+        var deletion: OldDataDeletion = jobs.isRequested ? .requested : .forbidden
+        for replica in storeSight.secondCopy.replicas(in: cluster) where deletion == .forbidden {
+            // A member key outlives its member.
+            if await parts.server.answers(replica, by: now + Self.lookLimit) { deletion = .redundant }
+        }
+        try await parts.server.stop(.immediate, by: now + settings.retryTimeout)
+        switch try await parts.server.copyUpgraded(from: leader, plan, deletion: deletion) {
+        case .staged: try await open()
+        case .needsEmptyDirectory:
+            try await parts.server.removeDataDirectory()
+            try await followUpgrade()
+            try await parts.server.cloneByBaseBackup(of: leader)
+        }
+    }
 
     /// Where this member has programs of the cluster's new version; nil: those in use will do.
     func programsOfNewVersion() async throws(JobFailure) -> String? {

@@ -45,7 +45,7 @@ extension ReplicaCreation {
     }
 
     /// Where the source's tablespaces will be on this machine; empty when the source can't be asked.
-    private func tablespaces(of source: ServerAddress, _ arguments: [String]) async -> [String] {
+    func tablespaces(of source: ServerAddress, _ arguments: [String]) async -> [String] {
         let query = "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace"
         let deadline = time.now + .seconds(5)
         for user in [server.rewindUser, server.settings.replication] {

@@ -82,10 +82,17 @@ struct ReplicaCreation: Sendable {
         let environment = await ServerConfiguration(server).passfileEnvironment(for: connection ?? ConnectionString())
         let text = connection?.withoutPassword().text(version: server.version) ?? ""
         var failures: [String] = []
-        for method in methods {
-            let failure =
+        while !methods.isEmpty {
+            let method = methods.removeFirst()
+            var failure =
                 method == "basebackup"
                 ? try await baseBackup(address, text, environment) : try await run(method, text, environment)
+            if failure == nil, method != "basebackup", let version = await outdatedVersion() {
+                failure = "\(method) restored a backup of PostgreSQL \(version)"
+                logger.error("\(failure ?? ""), which is from before a major upgrade")
+                try await removeData()
+                if connection != nil, !methods.contains("basebackup") { methods.append("basebackup") }
+            }
             guard let failure else {
                 logger.info("replica has been created using \(method)")
                 await end()
@@ -97,6 +104,12 @@ struct ReplicaCreation: Sendable {
             failures.append(failure)
         }
         throw .allMethodsFailed(failures)
+    }
+
+    /// The version of the data directory, if it is older than the binaries.
+    private func outdatedVersion() async -> Int? {
+        let found = await offPool { DataDirectoryVersion.read(server.files.data) }
+        return found.flatMap { $0 < server.version / 10000 ? $0 : nil }
     }
 
     /// Two attempts, five seconds apart; nil when one succeeded, else what was wrong (HA-070).

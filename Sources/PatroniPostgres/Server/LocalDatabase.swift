@@ -61,10 +61,7 @@ package actor LocalDatabase: ManagedServer {
     nonisolated let refusedReading = Mutex<Moment?>(nil)
     /// This agent is starting a postmaster: a look must not take it for one that was found running.
     var isLaunching = false
-    var isExaminingUpgrade = false
-    var preparedUpgrade: PreparedUpgrade?
-    /// A new database that waits for the store's word.
-    var convertedDatabase: SystemIdentifier?
+    var upgrade = UpgradeState()
     var knownSettings: Set<String>?
     var serverVersion: Int?
     var slotPositions: [String: LSN] = [:]
@@ -177,7 +174,8 @@ package actor LocalDatabase: ManagedServer {
         var look = ServerLook(
             directory: directory, status: status, slots: slotPositions, missingSlots: missingSlots,
             pendingRestart: pendingRestart.json ?? [:], beginning: await beginning(of: status.running, by: deadline),
-            connectAddress: place?.connectAddress, convertedDatabase: convertedDatabase)
+            connectAddress: place?.connectAddress, convertedDatabase: upgrade.converted)
+        look.hasRetiredCopy = upgrade.hasRetiredCopy
         look.hasPromotionRequest = await trackPromotionRequest(status, by: deadline)
         look.isSuspended = postmaster?.isSuspended == true
         look.conditions = await conditions(by: deadline)
@@ -198,6 +196,7 @@ package actor LocalDatabase: ManagedServer {
 
     /// The data directory doesn't count while a program of an earlier agent still writes to it.
     private func inspectDirectory(by deadline: Moment) async -> DataDirectory {
+        if let reason = upgrade.obstruction { return .inaccessible(reason) }
         if mayHaveStrays, postmaster == nil {
             if let stray = await StrayProgram.find(workingOn: settings.dataDirectory, programs, by: deadline) {
                 return .inaccessible(stray.description)

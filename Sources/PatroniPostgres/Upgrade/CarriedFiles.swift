@@ -1,60 +1,82 @@
-// The files of an operator in the old data directory, which the new one needs, too: access rules, settings, certificates.
+// Copies everything in a data directory that is not the database itself: configuration, certificates, links. Blocking.
 
-import PatroniCore
+import Glibc
 import PatroniPlatform
+import SystemPackage
 
-/// Blocking.
-struct CarriedFiles {
-    let old: String
-    let new: String
-    let offer: VersionOffer
+/// The configuration can refer to any file, so only what is known to belong to the old server is left behind.
+struct CarriedFiles: Sendable {
+    let old: FilePath
+    let new: FilePath
+    /// Directories that are re-created empty.
+    var logDirectories: Set<FilePath> = []
 
-    /// The server's own, and what this program writes anew.
-    private static let left: Set<String> = [
-        "PG_VERSION", "postmaster.opts", "postmaster.pid", "current_logfiles", "postgresql.conf", "backup_label",
-        "backup_label.old", "backup_manifest", "tablespace_map", "tablespace_map.old", "standby.signal",
-        "recovery.signal", "recovery.done",
+    static let serverDirectories: Set<String> = [
+        "base", "global", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_multixact", "pg_notify", "pg_replslot",
+        "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_subtrans", "pg_tblspc", "pg_twophase", "pg_wal",
+        "pg_xact",
     ]
-    private static let rules: Set<String> = ["pg_hba.conf", "pg_ident.conf"]
 
-    func carry() throws(FileError) {
-        for name in try FileReading.names(in: old) where !isLeft(name) {
-            let (from, to) = ("\(old)/\(name)", "\(new)/\(name)")
-            switch try FileReading.kind(from, followsLinks: false) {
-            case .directory where name.hasSuffix(".d"): try carryFolder(from, to)
-            case .file: try copy(from, to, isSettings: name.hasSuffix(".conf") && !Self.rules.contains(name))
-            default: continue
+    /// The state of the old server and of the agent.
+    private static let state: Set<String> = [
+        "PG_VERSION", "postmaster.opts", "postmaster.pid", "current_logfiles", "backup_label", "backup_label.old",
+        "backup_manifest", "backup_manifest.tmp", "tablespace_map", "tablespace_map.old", "standby.signal",
+        "recovery.signal", "recovery.conf", "recovery.done", "promote", "logrotate", "pg_upgrade_output.d",
+        "lost+found",
+        "patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.promoting", "patroni.seal",
+    ]
+
+    /// initdb's versions of these must never take effect, even if the old directory has no such file.
+    private static let generated = ["pg_hba.conf", "pg_ident.conf", "postgresql.conf"]
+
+    /// Larger files, such as core dumps, get a hard link instead of a copy.
+    private static let copyLimit = 16 << 20
+
+    /// Can be repeated. Symbolic links are re-created and never written through.
+    func copy() throws(FileError) {
+        for name in Self.generated { try DurableFile.remove(new.appending(name).string) }
+        for name in try FileReading.names(in: old.string)
+        where !Self.serverDirectories.contains(name) && !Self.state.contains(name) && !name.hasPrefix(".s.PGSQL.") {
+            try FileTree.remove(new.appending(name).string)
+            try copy(old.appending(name), to: new.appending(name))
+        }
+        try DurableFile.syncDirectory(new.string)
+    }
+
+    private func copy(_ source: FilePath, to target: FilePath) throws(FileError) {
+        if let destination = FileReading.link(source.string) {
+            if symlink(destination, target.string) != 0 { throw FileError("create the link", target.string, .last) }
+            return
+        }
+        guard let owner = try FileOwnership.of(source.string) else { return }
+        // PostgreSQL accepts a private key with group access only if root owns it.
+        let mode = owner.user == Machine.userID ? owner.mode : owner.mode & 0o700
+        switch try FileReading.kind(source.string) {
+        case .directory:
+            try FileTree.create(target.string)
+            for name in logDirectories.contains(source) ? [] : try FileReading.names(in: source.string) {
+                try copy(source.appending(name), to: target.appending(name))
             }
+            try FileOwnership.setMode(mode | 0o700, of: target.string)
+            try DurableFile.syncDirectory(target.string)
+        case .file:
+            if Self.size(of: source) > Self.copyLimit, link(source.string, target.string) == 0 { return }
+            do throws(FileError) {
+                try FileCopy.make(target.string, from: source.string, first: .max)
+            } catch  where error.isNotFound && error.path == source.string {
+                // A temporary file of the running server or the agent.
+                return
+            }
+            try FileOwnership.setMode(mode, of: target.string)
+        case .link, .other, nil: return
         }
     }
 
-    private func isLeft(_ name: String) -> Bool {
-        Self.left.contains(name) || name.hasSuffix(".backup") || name.hasPrefix("patroni.")
-    }
-
-    /// Such as `conf.d`, which an `include_dir` may name.
-    private func carryFolder(_ from: String, _ to: String) throws(FileError) {
-        if !FileReading.exists(to) { try FileTree.create(to) }
-        for name in try FileReading.names(in: from) where try FileReading.kind("\(from)/\(name)") == .file {
-            try copy("\(from)/\(name)", "\(to)/\(name)", isSettings: name.hasSuffix(".conf"))
-        }
-    }
-
-    private func copy(_ from: String, _ to: String, isSettings: Bool) throws(FileError) {
-        let mode = try FileOwnership.of(from)?.mode ?? 0o600
-        if isSettings {
-            try DurableFile.write(to, known(try FileReading.text(from, limit: 16 << 20)), mode: mode)
-        } else {
-            try DurableFile.write(to, try FileReading.bytes(from, limit: 16 << 20), mode: mode)
-        }
-    }
-
-    /// Settings that the new version lacks become comments: with one of them it would not start.
-    func known(_ text: String) -> String {
-        text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
-            let name = line.drop { $0.isWhitespace }.prefix { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "." }
-            let isSetting = !name.isEmpty && !name.hasPrefix("include")
-            return isSetting && !offer.has(String(name)) ? "# not in this version: \(line)" : String(line)
-        }.joined(separator: "\n")
+    /// The bytes that a copy of a file or directory needs. Links inside it are not followed.
+    static func size(of path: FilePath) -> UInt64 {
+        var status = stat()
+        guard lstat(path.string, &status) == 0 else { return 0 }
+        guard status.st_mode & S_IFMT == S_IFDIR else { return UInt64(status.st_size) }
+        return ((try? FileReading.names(in: path.string)) ?? []).reduce(0) { $0 + size(of: path.appending($1)) }
     }
 }

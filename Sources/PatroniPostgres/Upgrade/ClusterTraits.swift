@@ -31,11 +31,11 @@ struct ClusterTraits: Sendable, Hashable {
         self.superuser = superuser
     }
 
-    /// For initdb of this version. Only this user reaches the new server before it has the old one's access rules.
+    /// For initdb of this version. The `pg_hba.conf` that it writes admits nobody.
     func initdbOptions(version: Int) -> [String] {
         var options = [
             "--encoding=\(encoding)", "--lc-collate=\(collation)", "--lc-ctype=\(characterType)",
-            "--username=\(superuser)", "--wal-segsize=\(segmentSize)", "--auth=trust",
+            "--username=\(superuser)", "--wal-segsize=\(segmentSize)", "--auth=reject", "--no-sync",
         ]
         if hasChecksums {
             options.append("--data-checksums")

@@ -1,62 +1,112 @@
-// The new database between pg_upgrade's end and its place as the data directory, and the way back until then. Blocking.
+// A complete new cluster beside the data directory: the exchange of the two, and the way back until then.
 
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
+import PatroniPorts
+import SystemPackage
 
-/// Written beside the new data when pg_upgrade has succeeded: from then on only the store can say which database counts.
+/// Written into the workspace once pg_upgrade or the base backup has succeeded. From then on only the DCS can decide which of the
+/// two clusters is valid.
 struct ConvertedDatabase: Sendable, Hashable {
     var identifier: SystemIdentifier
     var oldVersion: Int
-    /// The folder of the new programs.
+    /// The directory of the new binaries.
     var programs: String
+    /// The name that the old data directory gets. Earlier releases did not record it.
+    var retired: FilePath?
+    /// The target of the link `pg_wal`.
+    var walDirectory: FilePath?
+    /// Nil: the old data are kept until the operator deletes them.
+    var disposal: RetiredData.Disposal?
 
-    static func folder(_ data: String) -> String { "\(data).upgrade" }
-    private static func mark(_ data: String) -> String { "\(folder(data))/converted" }
+    static func marker(_ layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("converted") }
 
-    static func read(_ data: String) -> ConvertedDatabase? {
-        guard let text = try? FileReading.text(mark(data)), let json = try? JSON.parse(text),
+    /// Blocking.
+    static func read(in layout: UpgradeLayout) -> ConvertedDatabase? {
+        guard let text = try? FileReading.text(marker(layout).string), let json = try? JSON.parse(text),
             let identifier = json["identifier"]?.string.flatMap(SystemIdentifier.init),
             let version = json["old_version"]?.int, let programs = json["bin_dir"]?.string
         else { return nil }
-        return ConvertedDatabase(identifier: identifier, oldVersion: Int(version), programs: programs)
+        return ConvertedDatabase(
+            identifier: identifier, oldVersion: Int(version), programs: programs,
+            retired: json["retired"]?.string.map { FilePath($0) },
+            walDirectory: json["wal_dir"]?.string.map { FilePath($0) },
+            disposal: json["disposal"]?.string.flatMap(RetiredData.Disposal.init))
     }
 
-    func write(beside data: String) throws(FileError) {
+    /// Blocking.
+    func write(in layout: UpgradeLayout) throws(FileError) {
         let json: JSONObject = [
             "identifier": .string(identifier.text), "old_version": .int(Int64(oldVersion)),
-            "bin_dir": .string(programs),
+            "bin_dir": .string(programs), "retired": .init(retired?.string), "wal_dir": .init(walDirectory?.string),
+            "disposal": .init(disposal?.rawValue),
         ]
-        try DurableFile.write(Self.mark(data), json.text())
+        try DurableFile.write(Self.marker(layout).string, json.text())
+        try DurableFile.syncDirectory(layout.data.removingLastComponent().string)
     }
 
-    /// Makes the new data the data directory; the old ones get another name. Interrupted anywhere, it can be repeated. Returns
-    /// where the old data are.
-    func takePlace(of data: String, programs current: String) throws(FileError) -> String {
-        let new = "\(Self.folder(data))/data"
-        var old = "\(data)-old-\(oldVersion)"
-        if FileReading.exists(new) {
-            if FileReading.exists(data) {
-                var number = 1
-                while FileReading.exists(old) {
-                    number += 1
-                    old = "\(data)-old-\(oldVersion)-\(number)"
-                }
-                try DurableFile.move(data, to: old)
+    /// Makes the new cluster the data directory, and returns where the old one is. Can be repeated after an interruption at any
+    /// point. `current`: the directory of the binaries in use. Blocking.
+    func exchange(in layout: UpgradeLayout, programs current: String) throws(FileError) -> FilePath {
+        var old = retired ?? layout.sibling("-old-\(oldVersion)")
+        let staged = layout.staged
+        if FileReading.exists(staged.string) {
+            if FileReading.exists(layout.data.string) {
+                if FileReading.exists(old.string) { old = layout.retiredPath(version: oldVersion) }
+                try DurableFile.move(layout.data.string, to: old.string)
             }
-            if current != programs { try ProgramsNote.write(programs, insteadOf: current, for: data) }
-            try DurableFile.move(new, to: data)
+            if let walDirectory { try SeparateWAL(layout).handOver(walDirectory, retired: old) }
+            if current != programs {
+                try ProgramsNote.write(programs, insteadOf: current, for: layout.configured.string)
+            }
+            try RetiredData.record(disposal.map { RetiredData(path: old, disposal: $0) }, in: layout)
+            try DurableFile.move(staged.string, to: layout.data.string)
         }
-        try FileTree.remove(Self.folder(data))
+        try DurableFile.remove(Self.marker(layout).string)
+        try layout.workspace.remove()
         return old
     }
+}
 
-    /// pg_upgrade renames the control file before it links the first table, so that the old database is not started by mistake. As
-    /// long as the new one has served no client, the old one is whole.
-    static func reviveOld(_ data: String) throws(FileError) {
-        let control = "\(data)/global/pg_control"
-        if !FileReading.exists(control), FileReading.exists(control + ".old") {
-            try DurableFile.move(control + ".old", to: control)
+extension UpgradeLayout {
+    /// Ends the upgrade's processes, makes the old cluster startable again and removes the new one. Can be repeated.
+    func withdraw(time: any TimeSource) async throws(JobFailure) {
+        // Cleanup has to complete even if the job was cancelled, and no wait lasts in a cancelled task.
+        try await ChildJob { () async throws(JobFailure) in try await removeNewCluster(time: time) }.finish()
+    }
+
+    private func removeNewCluster(time: any TimeSource) async throws(JobFailure) {
+        let (staged, isPresent) = await offPool { (self.staged, FileReading.exists(workspace.path.string)) }
+        guard isPresent else { return }
+        try await workspace.terminateProcesses(on: [data, staged], time: time)
+        try await withFiles { () throws(FileError) in
+            let marker = ConvertedDatabase.marker(self).string
+            if FileReading.exists(marker), FileReading.exists(staged.string), !FileReading.exists(data.string) {
+                throw FileError("return to the old cluster in", data.string, .notFound)
+            }
+            try restoreControlFile()
+            try DurableFile.remove(marker)
+            try StagedTablespaces(self).removeLeftovers()
+        }
+        // Without a version the removal could not tell the new cluster's tablespace files from the old ones.
+        if await offPool({ DataDirectoryVersion.read(staged.string) }) != nil {
+            do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(staged.string) } catch {
+                throw JobFailure("could not remove \"\(staged)\": \(error)")
+            }
+        }
+        try await withFiles { () throws(FileError) in
+            try FileTree.remove(staged.string)
+            try workspace.remove()
+        }
+    }
+
+    /// pg_upgrade renames the control file before it links the first table. The old cluster is intact as long as the new one has
+    /// not served a client. Blocking.
+    func restoreControlFile() throws(FileError) {
+        let (control, disabled) = (data.appending("global/pg_control"), data.appending("global/pg_control.old"))
+        if !FileReading.exists(control.string), FileReading.exists(disabled.string) {
+            try DurableFile.move(disabled.string, to: control.string)
         }
     }
 }

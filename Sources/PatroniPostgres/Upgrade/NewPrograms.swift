@@ -2,16 +2,23 @@
 
 import PatroniCore
 import PatroniPlatform
+import PatroniPorts
+import SystemPackage
 
 /// Programs that a major upgrade needs beside PostgreSQL's everyday ones.
 enum UpgradeProgram: String, CaseIterable {
     case upgrade = "pg_upgrade"
     case vacuum = "vacuumdb"
+    case resetWAL = "pg_resetwal"
+    case dump = "pg_dump"
+    case dumpAll = "pg_dumpall"
+    case restore = "pg_restore"
+    case psql
 }
 
 extension PostgresPrograms {
     func path(_ program: UpgradeProgram) -> String {
-        binDirectory.isEmpty ? program.rawValue : "\(binDirectory)/\(program.rawValue)"
+        FilePath(binDirectory).appending(program.rawValue).string
     }
 
     /// Where programs of `version` usually are on a machine on which these belong to `old`: packages have the number in
@@ -36,9 +43,51 @@ extension PostgresPrograms {
         let folders = given.map { [$0] } ?? [binDirectory] + likelyFolders(of: version, insteadOf: old)
         for folder in folders {
             var found = self
-            found.binDirectory = folder.count > 1 && folder.hasSuffix("/") ? String(folder.dropLast()) : folder
+            found.binDirectory = FilePath(folder).string
             if await found.majorVersion(by: deadline) == version { return found }
         }
         return nil
+    }
+
+    /// The binaries that `question` names. Throws if this host lacks them.
+    func target(
+        of question: UpgradeQuestion, from old: Int, by deadline: Moment
+    ) async throws(JobFailure) -> PostgresPrograms {
+        guard let found = await ofVersion(question.version, insteadOf: old, in: question.programs, by: deadline) else {
+            let place = question.programs.map { "\"\($0)\"" } ?? "the usual directories"
+            throw JobFailure(
+                "could not find PostgreSQL \(question.version) in \(place). Install it, or use --bin-dir")
+        }
+        return await found.located()
+    }
+
+    /// The same binaries with their directory, which pg_upgrade requires even if they are found through `PATH`.
+    func located() async -> PostgresPrograms {
+        guard binDirectory.isEmpty else { return self }
+        let server = path(.postgres)
+        let found = await offPool { Machine.findProgram(server).map { FileReading.realPath($0) ?? $0 } }
+        var located = self
+        located.binDirectory = found.map { FilePath($0).removingLastComponent().string } ?? ""
+        return located
+    }
+
+    /// The names that this version's server rejects. Names with a dot belong to extensions and are always accepted.
+    func unknownSettings(among names: Set<String>, by deadline: Moment) async throws(JobFailure) -> Set<String> {
+        func accepts(_ name: String) async throws(JobFailure) -> Bool {
+            let result: ProgramResult
+            do throws(ProgramError) {
+                result = try await run(.postgres, ["-C", name, "-D", "/", "--config-file=/dev/null"], by: deadline)
+            } catch { throw JobFailure(error.description) }
+            if result.isSuccess || result.ending == .exited(1) && name != "port" { return result.isSuccess }
+            throw JobFailure("could not query \"\(path(.postgres))\" for its settings: \(result.complaint)")
+        }
+        // The list omits hidden settings and the former names of renamed ones.
+        let listed = await ConfiguredValues.known(self, by: deadline)
+        var unknown: Set<String> = []
+        for name in names where !name.contains(".") && !listed.contains(name.lowercased()) {
+            // Every version has "port", so its success shows that the failure is about the name.
+            if try await !accepts(name), try await accepts("port") { unknown.insert(name) }
+        }
+        return unknown
     }
 }

@@ -1,46 +1,38 @@
-// Runs pg_upgrade on an old data directory and a new, empty one.
+// Runs pg_upgrade from a stopped cluster into an empty one, and extracts its errors and its advice.
 
 import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 
 struct PgUpgrade: Sendable {
-    let old: PostgresPrograms
-    let oldData: String
-    let new: NewCluster
+    let old: IsolatedServer
+    let new: IsolatedServer
     let superuser: String
-    let password: String?
-    /// Libraries that the old server preloads: the new one may need them to restore the schema.
-    var preloaded = ""
-    /// Logical slots go along from PostgreSQL 17 on.
-    var slots: Int64 = 0
 
-    /// With `isTrial` nothing is changed, and the old server may be running. Throws what pg_upgrade complains about.
-    func run(isTrial: Bool, by deadline: Moment) async throws(JobFailure) {
-        let access = "\(new.folder)/pg_hba.conf"
-        let folder = new.folder
-        do throws(FileError) {
-            try await offPool { () throws(FileError) in try DurableFile.write(access, "local all all trust\n") }
-        } catch { throw JobFailure("\(error)") }
-        // The servers that pg_upgrade starts listen in the upgrade's folder only. Nothing may wait for standbys or the archive.
-        let quiet =
-            "-c hba_file='\(access)' -c ssl=off -c archive_mode=off -c synchronous_standby_names= -c logging_collector=off"
-        var arguments = [
-            "--old-bindir=\(old.binDirectory)", "--new-bindir=\(new.programs.binDirectory)", "--old-datadir=\(oldData)",
-            "--new-datadir=\(new.data)", "--username=\(superuser)", "--socketdir=\(folder)", "--link", "--jobs=4",
-            "--old-options=\(quiet)",
-            "--new-options=\(quiet) -c shared_preload_libraries='\(preloaded)' -c wal_level=logical "
-                + "-c max_replication_slots=\(max(10, slots))",
-        ]
-        if isTrial { arguments.append("--check") }
-        // pg_upgrade leaves a script in the folder in which it is started.
-        let result = try await new.run(
-            "/bin/sh", ["-c", "cd \"$0\" && exec \"$@\"", folder, new.programs.path(.upgrade)] + arguments,
-            environment: password.map { ["PGPASSWORD": $0] } ?? [:], by: deadline)
-        if !result.isSuccess { throw JobFailure("pg_upgrade: \(Self.complaint(result, await details()))") }
+    /// Session settings for PostgreSQL's tools. They override the timeouts and defaults of the server, database and role.
+    static func environment(version: Int) -> [String: String] {
+        ["PGOPTIONS": SessionParameters(version: version * 10000).options + " -c role=none"]
     }
 
-    /// What pg_upgrade says behind its last "ok", in one line, with the names that it has put into files.
+    /// Returns pg_upgrade's output.
+    func run(by deadline: Moment) async throws(JobFailure) -> String {
+        let (workspace, port) = (new.workspace, UpgradeWorkspace.port)
+        let sockets = await offPool { workspace.socketDirectory }
+        let arguments = [
+            "--old-bindir=\(old.programs.binDirectory)", "--new-bindir=\(new.programs.binDirectory)",
+            "--old-datadir=\(old.data.string)", "--new-datadir=\(new.data.string)", "--username=\(superuser)",
+            "--socketdir=\(sockets.string)", "--old-port=\(port)", "--new-port=\(port)", "--link", "--jobs=4",
+            "--old-options=\(old.options(.upgradeOnly))", "--new-options=\(new.options(.upgradeOnly))",
+        ]
+        let result = try await workspace.run(
+            new.programs.path(.upgrade), arguments, with: new.programs,
+            environment: Self.environment(version: old.version), by: deadline)
+        if result.isSuccess { return result.output }
+        throw JobFailure("pg_upgrade: \(Self.complaint(result, await offPool { details() }))")
+    }
+
+    /// The output after the last successful step, in one line, followed by `details`.
     static func complaint(_ result: ProgramResult, _ details: [String]) -> String {
         let lines = (result.output + "\n" + result.errorOutput).split(whereSeparator: \.isNewline)
             .map(\.trimmed)
@@ -49,33 +41,49 @@ struct PgUpgrade: Sendable {
             !$0.isEmpty && !$0.hasPrefix("/") && $0 != "Failure, exiting" && $0 != "fatal"
                 && !$0.allSatisfy { $0 == "-" }
         }
-        let text = (words + details).joined(separator: " ")
-        return text.isEmpty ? "\(result.ending)" : String(text.prefix(1000))
+        let text = ([String(words.joined(separator: " ").prefix(700))] + details).joined(separator: " ").trimmed
+        return text.isEmpty ? "\(result.ending)" : String(text.prefix(1500))
     }
 
-    /// What pg_restore has complained about. pg_upgrade only names that log, which is deleted with the new data directory.
-    private static func errors(in folder: String) -> [String] {
-        let logs = ((try? FileReading.names(in: folder)) ?? []).filter { $0.hasPrefix("pg_upgrade_dump_") }.sorted()
-        return logs.flatMap { name in
-            let end = String(
-                decoding: (try? FileReading.end(of: "\(folder)/\(name)", atMost: 4096)) ?? [], as: UTF8.self)
-            return end.split(whereSeparator: \.isNewline).drop { !$0.contains("error:") }.prefix(3).map(\.trimmed)
+    /// The paragraphs that follow a step whose result is "notice" or "warning". For display only.
+    static func advice(in output: String) -> [String] {
+        var sections: [[String]] = []
+        var isInside = false
+        for line in output.split(whereSeparator: \.isNewline).map(\.trimmed) {
+            if line.hasSuffix("  notice") || line.hasSuffix("  warning") {
+                sections.append([])
+                isInside = true
+            } else if line.hasSuffix("  ok") || line == "Upgrade Complete" {
+                isInside = false
+            } else if isInside {
+                sections[sections.count - 1].append(line)
+            }
         }
+        return sections.map { $0.joined(separator: " ") }
     }
 
-    /// pg_upgrade names what it doesn't like in text files below the new data directory.
-    private func details() async -> [String] {
-        let root = "\(new.data)/pg_upgrade_output.d"
-        return await offPool {
-            let runs = ((try? FileReading.names(in: root)) ?? []).sorted()
-            guard let run = runs.last, let names = try? FileReading.names(in: "\(root)/\(run)") else { return [] }
-            return Self.errors(in: "\(root)/\(run)/log")
-                + names.filter { $0.hasSuffix(".txt") }.sorted().compactMap { name in
-                    (try? FileReading.text("\(root)/\(run)/\(name)")).map { text in
-                        text.split(whereSeparator: \.isNewline).prefix(5).map(\.trimmed)
-                            .joined(separator: ", ")
-                    }
-                }
+    /// For display only. Statements are left out, because they can contain password hashes.
+    static func errorLines(_ text: String) -> [String] {
+        text.split(whereSeparator: \.isNewline)
+            .filter { line in ["error:", "ERROR:", "FATAL:"].contains { line.contains($0) } }
+            .map { Redaction.text($0.trimmed) }
+    }
+
+    /// pg_upgrade only names its logs and lists, which are deleted with the new cluster. Before version 15 it writes them to its
+    /// working directory. Blocking.
+    private func details() -> [String] {
+        func entries(_ directory: FilePath) -> [FilePath] {
+            ((try? FileReading.names(in: directory.string)) ?? []).map { directory.appending($0) }
+        }
+        let run = entries(new.data.appending("pg_upgrade_output.d")).last ?? new.workspace.path
+        return (entries(run) + entries(run.appending("log"))).flatMap { file -> [String] in
+            if file.extension == "txt" {
+                let text = (try? FileReading.text(file.string, limit: 64 << 20)) ?? ""
+                return [text.split(whereSeparator: \.isNewline).prefix(5).map(\.trimmed).joined(separator: ", ")]
+            }
+            guard file.extension == "log", file.stem?.hasPrefix("pg_upgrade_") == true else { return [] }
+            let end = (try? FileReading.end(of: file.string, atMost: 4096)) ?? []
+            return Self.errorLines(String(decoding: end, as: UTF8.self)).suffix(1)
         }
     }
 }

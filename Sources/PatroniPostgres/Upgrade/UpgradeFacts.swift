@@ -1,123 +1,183 @@
-// What the running server says of itself before an upgrade.
+// The state of the running server that matters to an upgrade, and the findings that follow from it.
 
 import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 
 struct UpgradeFacts: Sendable {
+    struct Extension: Sendable, Hashable {
+        var database: String
+        var name: String
+        var version: String
+    }
+
     var version: Int
     var isPrimary: Bool
     var traits: ClusterTraits
-    var preloaded: String
-    /// Setting → default, and those that are set.
+    var isArchiving: Bool
+    var archiveLibrary: String?
+    /// The defaults of the settings that are not configured.
     var defaults: [String: String]
-    var configured: Set<String>
-    /// Settings of single roles and databases: the new version has to accept them all.
+    /// Settings of single roles and databases. The new version has to accept all of them.
     var attached: Set<String>
-    var extensions: Set<String>
+    /// The files that the configuration refers to, absolute or relative to the data directory.
+    var files: [String]
+    /// Databases that accept connections, `template1` first.
+    var databases: [String]
+    var closedDatabases: [String]
+    var preparedTransactions: [String]
+    var subscriptions: [String]
     var logicalSlots: [String]
-    /// Who streams from this server.
+    var lostLogicalSlots: [String]
+    var inactivePhysicalSlots: [String]
+    /// The `application_name` of everything that streams from this server.
     var receivers: [String]
-    var databases: Int
-    var relations: Int64
+    var extensions: [Extension] = []
 
-    /// Measured with up to 20,000 relations; most of the time pg_upgrade restores the schema.
-    var pause: Duration { .seconds(4 + Int64(databases) / 2 + relations / 400) }
+    var segmentBytes: UInt64 { UInt64(traits.segmentSize) << 20 }
+
+    /// Conditions that make pg_upgrade fail but that a copy of the schema does not have.
+    var obstacles: [String] {
+        guard isPrimary else { return [] }
+        return [
+            (
+                closedDatabases,
+                "pg_upgrade requires template0 to refuse connections and all other databases to accept them"
+            ),
+            (preparedTransactions, "prepared transactions must be committed or rolled back first"),
+            (version >= 17 ? lostLogicalSlots : [], "invalidated logical slots must be dropped first"),
+        ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
+    }
 
     func compare(with offer: VersionOffer, version new: Int, _ report: inout UpgradeReport) {
-        let missing = extensions.subtracting(offer.extensions).sorted()
+        let names = Set(extensions.map(\.name)).sorted()
+        let missing = names.filter { offer.extensions[$0] == nil }
         if missing.isEmpty {
-            report.note(.fine, "extensions are there: \(extensions.sorted().joined(separator: ", "))")
+            report.note(.fine, "extensions are installed: \(names.joined(separator: ", "))")
         } else {
-            let names = missing.joined(separator: ", ")
-            report.note(
-                .obstacle, "PostgreSQL \(new) lacks extensions here: \(names). Install them, or drop them first")
-        }
-        for name in configured.sorted() where !offer.has(name) {
-            report.note(.notice, "\(name) is set, and PostgreSQL \(new) has no such setting: it will be left out")
-        }
-        for name in attached.sorted() where !offer.has(name) {
             report.note(
                 .obstacle,
-                "\(name) is set for a role or a database, and PostgreSQL \(new) has no such setting: reset it")
+                "extensions are not installed for PostgreSQL \(new): \(missing.joined(separator: ", ")). Install or drop them"
+            )
         }
         guard isPrimary else { return }
-        let changed = offer.changedDefaults(from: defaults.filter { !configured.contains($0.key) })
-        if !changed.isEmpty { report.note(.notice, "other defaults: \(changed.joined(separator: ", "))") }
+        let changed = offer.changedDefaults(from: defaults)
+        if !changed.isEmpty { report.note(.notice, "changed defaults: \(changed.joined(separator: ", "))") }
         report.note(.fine, "data checksums stay \(traits.hasChecksums ? "on" : "off")")
-        if !logicalSlots.isEmpty {
-            let names = logicalSlots.joined(separator: ", ")
-            if version >= 17 {
-                report.note(.fine, "logical slots go along: \(names)")
-            } else {
-                report.note(
-                    .notice,
-                    "logical slots are lost, as PostgreSQL \(version) can't hand them on: \(names). "
-                        + "Stop their consumers before, and let them copy anew afterwards")
+        if !inactivePhysicalSlots.isEmpty {
+            report.note(
+                .notice,
+                "physical slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). A member that is down is "
+                    + "not checked. Install PostgreSQL \(new) and this release of the agent on it before it starts")
+        }
+        if version >= 17 {
+            for (kind, names) in [("logical slots", logicalSlots), ("subscriptions", subscriptions)]
+            where !names.isEmpty {
+                report.note(.fine, "\(kind) are migrated: \(names.joined(separator: ", "))")
             }
         }
+        for text in followUps(offer) { report.note(.notice, text) }
+    }
+
+    /// What the operator has to do once the new version is running.
+    func followUps(_ offer: VersionOffer) -> [String] {
+        var texts: [String] = []
+        if version < 17, !subscriptions.isEmpty {
+            texts.append(
+                "subscriptions STOP, because PostgreSQL \(version) cannot migrate their state: "
+                    + "\(subscriptions.joined(separator: ", ")). Enabling them without preparation loses changes: "
+                    + "follow \"Subscriptions\" in major-upgrade.md")
+        }
+        if version < 17, !logicalSlots.isEmpty {
+            texts.append(
+                "logical slots are lost, because PostgreSQL \(version) cannot migrate them: "
+                    + "\(logicalSlots.joined(separator: ", ")). Their consumers must catch up before the upgrade, "
+                    + "or resynchronize after it")
+        }
+        let outdated = extensions.compactMap { used -> String? in
+            guard let newest = offer.extensions[used.name], newest != used.version else { return nil }
+            return "\(used.name) \(used.version) → \(newest) in database \"\(used.database)\""
+        }
+        if !outdated.isEmpty {
+            let more = outdated.count > 20 ? " and \(outdated.count - 20) more" : ""
+            texts.append(
+                "after the upgrade, run ALTER EXTENSION … UPDATE for \(outdated.prefix(20).joined(separator: ", "))\(more)"
+            )
+        }
+        if isArchiving {
+            texts.append(
+                "existing backups cannot be rolled forward past the upgrade. Take a full backup immediately after it. "
+                    + "With pgBackRest, run stanza-upgrade first: WAL archiving fails until then")
+        }
+        return texts
     }
 }
 
-extension LocalDatabase {
-    func upgradeFacts(by deadline: Moment) async throws(JobFailure) -> UpgradeFacts {
-        do throws(SQLError) { if let facts = try await readFacts(by: deadline) { return facts } } catch {
-            throw JobFailure("PostgreSQL has to run for this: \(error)")
-        }
-        throw JobFailure("this server has no template0, which pg_upgrade needs")
+extension UpgradeFacts {
+    static func read(
+        _ login: ConnectionString, by deadline: Moment, time: any TimeSource
+    ) async throws(JobFailure) -> UpgradeFacts {
+        do throws(SQLError) {
+            let connection = try await SQLConnection.open(login, by: deadline, time: time)
+            let found = try await read(connection, by: deadline)
+            await connection.close()
+            if var facts = found {
+                for name in facts.databases {
+                    var other = login
+                    other["dbname"] = name
+                    facts.extensions += try await SQLConnection.ask(
+                        other, "SELECT extname, extversion FROM pg_extension ORDER BY 1", by: deadline, time: time
+                    ).map { Extension(database: name, name: $0[0] ?? "", version: $0[1] ?? "") }
+                }
+                return facts
+            }
+        } catch { throw JobFailure("could not query the running server: \(error)") }
+        throw JobFailure("the database template0, which pg_upgrade requires, does not exist")
     }
 
-    private func readFacts(by deadline: Moment) async throws(SQLError) -> UpgradeFacts? {
-        let connection = try await openForUpgrade(nil, by: deadline)
-        let rows = try await connection.query(ClusterTraits.query, by: deadline)
-        guard let traits = rows.first.flatMap(ClusterTraits.init) else { return nil }
+    private static func read(_ connection: SQLConnection, by deadline: Moment) async throws(SQLError) -> UpgradeFacts? {
+        func list(_ query: String) async throws(SQLError) -> [String] {
+            try await connection.query(query, by: deadline).compactMap { $0[0] }
+        }
+        guard
+            let traits = try await connection.query(ClusterTraits.query, by: deadline).first.flatMap(ClusterTraits.init)
+        else { return nil }
         let state = try await connection.query(
             """
             SELECT current_setting('server_version_num')::int / 10000 AS version, pg_is_in_recovery() AS standby,
-             current_setting('shared_preload_libraries') AS preloaded
+             current_setting('archive_mode') <> 'off' AS archiving,
+             nullif(current_setting('archive_library', true), '') AS library
             """, by: deadline
         ).first
-        let settings = try await connection.queryConfigured(
+        let defaults = try await connection.queryConfigured(
             """
-            SELECT name, boot_val, source NOT IN ('default', 'override', 'client', 'session') AS is_set
-             FROM pg_settings WHERE context <> 'internal'
+            SELECT name, boot_val FROM pg_settings
+             WHERE context <> 'internal' AND source IN ('default', 'override', 'client', 'session')
             """, by: deadline)
-        let attached = try await connection.query(
-            "SELECT DISTINCT split_part(unnest(setconfig), '=', 1) AS name FROM pg_db_role_setting", by: deadline)
-        let slots = try await connection.query(
-            "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' ORDER BY 1", by: deadline)
-        let receivers = try await connection.query(
-            "SELECT application_name FROM pg_stat_replication ORDER BY 1", by: deadline)
-        let databases = try await connection.query(
-            "SELECT datname FROM pg_database WHERE datallowconn", by: deadline
-        ).compactMap { $0["datname"] }
-        await connection.close()
-        var (extensions, relations): (Set<String>, Int64) = ([], 0)
-        for name in databases {
-            let database = try await openForUpgrade(name, by: deadline)
-            extensions.formUnion(
-                try await database.query("SELECT extname FROM pg_extension", by: deadline).compactMap { $0["extname"] })
-            relations +=
-                try await database.query("SELECT count(*) AS n FROM pg_class WHERE oid >= 16384", by: deadline)
-                .first?.int("n") ?? 0
-            await database.close()
-        }
-        return UpgradeFacts(
-            version: state?.int("version").map { Int($0) } ?? 0, isPrimary: state?.bool("standby") == false,
-            traits: traits, preloaded: state?["preloaded"] ?? "",
-            defaults: Dictionary(
-                settings.compactMap { row in row["name"].map { ($0, row["boot_val"] ?? "") } }, uniquingKeysWith: { $1 }
-            ),
-            configured: Set(settings.filter { $0.bool("is_set") }.compactMap { $0["name"] }),
-            attached: Set(attached.compactMap { $0["name"] }), extensions: extensions,
-            logicalSlots: slots.compactMap { $0["slot_name"] },
-            receivers: receivers.compactMap { $0["application_name"] }, databases: databases.count,
-            relations: relations)
-    }
-
-    private func openForUpgrade(_ database: String?, by deadline: Moment) async throws(SQLError) -> SQLConnection {
-        var parameters = reaching.localConnection(.patroni, statementTimeout: false)
-        if let database { parameters["dbname"] = database }
-        return try await SQLConnection.open(parameters, by: deadline, time: time)
+        // A connection limit of -2 marks a database whose DROP was interrupted.
+        let isOpen = "(datallowconn AND datconnlimit <> -2)"
+        let slots = "SELECT slot_name FROM pg_replication_slots WHERE NOT temporary AND slot_type ="
+        return try await UpgradeFacts(
+            version: Int(state?.int("version") ?? 0), isPrimary: state?.bool("standby") == false, traits: traits,
+            isArchiving: state?.bool("archiving") == true, archiveLibrary: state?["library"],
+            defaults: Dictionary(defaults.map { ($0[0] ?? "", $0[1] ?? "") }, uniquingKeysWith: { $1 }),
+            attached: Set(list("SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting")),
+            files: list(
+                """
+                SELECT sourcefile FROM pg_file_settings
+                 UNION SELECT setting FROM pg_settings WHERE name ~ '^(hba|ident|ssl_.*|krb_.*)_?(file|dir)$' AND setting <> ''
+                """),
+            databases: list("SELECT datname FROM pg_database WHERE \(isOpen) ORDER BY datname <> 'template1', 1"),
+            closedDatabases: list("SELECT datname FROM pg_database WHERE \(isOpen) = (datname = 'template0')"),
+            preparedTransactions: list("SELECT gid FROM pg_prepared_xacts ORDER BY 1"),
+            subscriptions: list(
+                """
+                SELECT format('%I in database %I', subname, datname)
+                 FROM pg_subscription JOIN pg_database d ON d.oid = subdbid ORDER BY 1
+                """),
+            logicalSlots: list("\(slots) 'logical' ORDER BY 1"),
+            lostLogicalSlots: list("\(slots) 'logical' AND wal_status = 'lost' ORDER BY 1"),
+            inactivePhysicalSlots: list("\(slots) 'physical' AND NOT active ORDER BY 1"),
+            receivers: list("SELECT application_name FROM pg_stat_replication ORDER BY 1"))
     }
 }

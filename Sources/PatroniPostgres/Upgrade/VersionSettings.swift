@@ -6,12 +6,13 @@ import PatroniPlatform
 struct VersionOffer: Sendable, Hashable {
     /// Setting → default.
     var defaults: [String: String] = [:]
-    var extensions: Set<String> = []
+    /// Extension → default version.
+    var extensions: [String: String] = [:]
 
     /// For a server in single-user mode, where a query is one line.
     static let query =
         "SELECT 'setting ' || name || '=' || coalesce(boot_val, '') FROM pg_settings WHERE context <> 'internal' "
-        + "UNION ALL SELECT 'extension ' || name FROM pg_available_extensions"
+        + "UNION ALL SELECT 'extension ' || name || '=' || coalesce(default_version, '') FROM pg_available_extensions"
 
     /// Reads what a server in single-user mode prints: `1: ?column? = "setting work_mem=4096"   (typeid = …`.
     init(singleUserOutput text: String) {
@@ -20,24 +21,11 @@ struct VersionOffer: Sendable, Hashable {
                 begin.upperBound <= end.lowerBound
             else { continue }
             let value = line[begin.upperBound..<end.lowerBound]
-            if value.hasPrefix("extension ") { extensions.insert(String(value.dropFirst(10))) }
-            guard value.hasPrefix("setting "), let equals = value.firstIndex(of: "=") else { continue }
-            defaults[String(value[..<equals].dropFirst(8))] = String(value[value.index(after: equals)...])
+            guard let equals = value.firstIndex(of: "=") else { continue }
+            let text = String(value[value.index(after: equals)...])
+            if value.hasPrefix("extension ") { extensions[String(value[..<equals].dropFirst(10))] = text }
+            if value.hasPrefix("setting ") { defaults[String(value[..<equals].dropFirst(8))] = text }
         }
-    }
-
-    init(defaults: [String: String] = [:], extensions: Set<String> = []) {
-        self.defaults = defaults
-        self.extensions = extensions
-    }
-
-    /// Names under which PostgreSQL still accepts a setting that it has renamed.
-    private static let renamed: Set<String> = ["force_parallel_mode", "ssl_ecdh_curve"]
-
-    func has(_ setting: String) -> Bool {
-        // Whatever has a point in its name is an extension's.
-        setting.contains(".") || Self.renamed.contains(setting.lowercased())
-            || defaults.keys.contains { $0.lowercased() == setting.lowercased() }
     }
 
     /// `name old → new`, where the default of a setting that is not set is another one here. Places of files and the like

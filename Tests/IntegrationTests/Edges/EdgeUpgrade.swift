@@ -1,145 +1,185 @@
-// Major upgrades of whole clusters under writes, also when the member that does it is killed at any step.
+// Major upgrades of whole clusters under writes, with members that are killed, absent, or short of disk space.
 
-import Glibc
 import PatroniCore
 import Testing
 
 extension IntegrationTests {
     @Suite("Major upgrades", .edge, .serialized) struct EdgeUpgrade {
-        /// A cluster of three with the older version, the command line that brings it to the newer one, and a client that writes.
-        private func with(
-            _ old: Int, _ new: Int, _ body: (TestCluster, String, RowWriter) async throws -> Void
-        ) async throws {
-            var options = ClusterOptions()
-            let former: String = try #require(await OtherVersion.programs(old))
-            options.postgresPrograms = former
-            let programs = try #require(await OtherVersion.programs(new))
-            try await TestCluster.with(.etcd3, options: options) { cluster in
-                let writer = RowWriter(cluster)
-                try await writer.start()
-                do { try await body(cluster, "upgrade \(new) --force --bin-dir \(programs)", writer) } catch {
-                    await writer.stop()
-                    throw error
-                }
-                await writer.stop()
-            }
-        }
-
-        /// All members have the new version, all rows, and one primary.
-        private func expect(_ version: Int, on cluster: TestCluster, _ writer: RowWriter) async throws {
-            try await eventually("PostgreSQL \(version) on all members", within: .seconds(120)) { () -> Bool? in
-                for member in cluster.members {
-                    guard let found = try? await member.sql("SHOW server_version_num"), found.hasPrefix("\(version)0")
-                    else { return nil }
-                }
-                return true
-            }
-            try await cluster.becomeHealthy()
-            let count = await writer.acknowledged.count
-            try await eventually("writes go on") { await writer.hasWritten(after: count) ? true : nil }
-            await writer.stop()
-            let leader = try await cluster.waitForLeader()
-            #expect(try await writer.lost(on: leader) == [])
-            var primaries = 0
-            for member in cluster.members where await member.isWritable { primaries += 1 }
-            #expect(primaries == 1)
-        }
-
-        private func step(of cluster: TestCluster) async throws -> MajorUpgrade.Step? {
-            MajorUpgrade(stored: try await cluster.key("upgrade"))?.step
-        }
-
-        @Test(.version(17), .version(18), arguments: [[15, 17], [17, 18]])
+        @Test(arguments: [[13, 15], [15, 17], [15, 18]])
         func `no acknowledged row is lost`(_ versions: [Int]) async throws {
-            try await with(versions[0], versions[1]) { cluster, command, writer in
-                let check = try await cluster.members[1].control(command + " --check")
+            try await UpgradeScenario.with(from: versions[0], to: versions[1]) { scenario in
+                let check = try await scenario.upgrade("--check")
                 #expect(check.succeeded && check.output.contains("can begin"), "\(check)")
-                #expect(try await cluster.key("upgrade") == "")
-                let result = try await cluster.members[1].control(command)
+                #expect(try await scenario.cluster.key("upgrade") == "")
+                let result = try await scenario.upgrade()
                 #expect(result.succeeded && result.output.contains("Writes were away"), "\(result)")
-                print(result.output)
-                try await expect(versions[1], on: cluster, writer)
-                // The new programs are found again, though the configuration names the old ones.
-                let leader = try await cluster.waitForLeader()
-                try await leader.stop()
-                try await cluster.becomeHealthy()
+                try await scenario.expectAllRows(on: versions[1])
+                // The new binaries are found again, although the configuration names the old ones.
+                try await scenario.cluster.waitForLeader().stop()
+                try await scenario.cluster.becomeHealthy()
             }
         }
 
-        @Test(.version(17), arguments: [MajorUpgrade.Step.prepare, .stop, .convert, .open, .analyze])
+        /// Some pairs of minor releases pass `pg_upgrade --check` and then fail to restore the schema.
+        @Test func `from 17 to 18 the upgrade succeeds, or is refused before writes stop`() async throws {
+            try await UpgradeScenario.with(from: 17, to: 18, members: 2) { scenario in
+                let isPossible = try await scenario.upgrade("--check").succeeded
+                let result = try await scenario.upgrade()
+                #expect(result.succeeded == isPossible, "\(result)")
+                #expect(result.output.contains("Writes were away") == isPossible, "\(result)")
+                try await scenario.expectAllRows(on: isPossible ? 18 : 17)
+            }
+        }
+
+        @Test(arguments: [MajorUpgrade.Step.prepare, .stop, .convert, .open, .analyze])
         func `the agent is killed at this step, and goes on`(_ step: MajorUpgrade.Step) async throws {
-            try await with(15, 17) { cluster, command, writer in
-                let leader = try await cluster.waitForLeader()
-                async let result = cluster.members[1].control(command)
-                try await eventually("step \(step)", within: .seconds(60), every: .milliseconds(20)) {
-                    try await self.step(of: cluster) == step ? true : nil
+            try await UpgradeScenario.with { scenario in
+                let leader = try await scenario.cluster.waitForLeader()
+                async let result = scenario.upgrade()
+                // A short step can pass between two reads of the DCS.
+                let steps = MajorUpgrade.Step.allCases.drop { $0 != step }
+                try await eventually("step \(step)", within: .seconds(240), every: .milliseconds(20)) {
+                    let plan = MajorUpgrade(stored: try await scenario.cluster.key("upgrade"))
+                    return plan.map { steps.contains($0.step) } == true ? true : nil
                 }
                 try await leader.killAgent()
                 try leader.start()
                 _ = try await result
-                try await expect(17, on: cluster, writer)
+                try await scenario.expectAllRows(on: 17)
             }
         }
 
-        @Test(.version(17)) func `a machine dies while pg_upgrade runs, and another member does it`() async throws {
-            try await with(15, 17) { cluster, command, writer in
-                let leader = try await cluster.waitForLeader()
-                async let result = cluster.members[1].control(command)
-                try await eventually("pg_upgrade runs", within: .seconds(60), every: .milliseconds(20)) {
-                    try await self.step(of: cluster) == .convert ? true : nil
-                }
+        @Test func `a machine dies while pg_upgrade runs, and another member does it`() async throws {
+            try await UpgradeScenario.with { scenario in
+                let leader = try await scenario.cluster.waitForLeader()
+                async let result = scenario.upgrade()
+                try await scenario.wait(for: .convert)
                 try await leader.killNode()
-                try await cluster.waitForLeader(otherThan: leader, within: .seconds(90))
+                try await scenario.cluster.waitForLeader(otherThan: leader, within: .seconds(120))
                 _ = try await result
                 try leader.start()
-                try await expect(17, on: cluster, writer)
+                try await scenario.expectAllRows(on: 17)
             }
         }
 
-        @Test(.version(17)) func `a member that was away copies the new primary`() async throws {
-            try await with(15, 17) { cluster, command, writer in
-                let leader = try await cluster.waitForLeader()
-                let other = try #require(cluster.members.last { $0 !== leader })
-                async let result = leader.control(command)
-                try await eventually("the upgrade begins", within: .seconds(60), every: .milliseconds(20)) {
-                    try await self.step(of: cluster) == .prepare ? true : nil
-                }
+        @Test func `a member that was away copies the new primary`() async throws {
+            try await UpgradeScenario.with { scenario in
+                let other = scenario.cluster.members[2]
+                async let result = scenario.upgrade()
+                try await scenario.wait(for: .prepare)
                 try await other.killNode()
                 #expect(try await result.succeeded)
                 try other.start()
-                try await expect(17, on: cluster, writer)
+                try await scenario.expectAllRows(on: 17)
             }
         }
 
-        @Test(.version(17)) func `called off in time, the old version goes on`() async throws {
-            try await with(15, 17) { cluster, command, writer in
-                async let result = cluster.members[0].control(command)
-                try await eventually("pg_upgrade runs", within: .seconds(60), every: .milliseconds(20)) {
-                    try await self.step(of: cluster) == .convert ? true : nil
-                }
-                let abort = try await cluster.members[1].control("upgrade --abort")
+        @Test func `after an abort the old version accepts writes when the downtime is reported`() async throws {
+            try await UpgradeScenario.with { scenario in
+                async let watched = scenario.upgrade()
+                try await scenario.wait(for: .convert)
+                let abort = try await scenario.cluster.members[1].control("upgrade --abort batman")
                 #expect(abort.succeeded, "\(abort)")
-                #expect(try await !result.succeeded)
-                try await expect(15, on: cluster, writer)
+                let result = try await watched
+                #expect(await scenario.cluster.members[0].isWritable)
+                #expect(!result.succeeded && result.output.contains("Writes were away"), "\(result)")
+                try await scenario.expectAllRows(on: 15)
+                #expect(try await scenario.leftovers(on: scenario.cluster.members[0]) == [])
             }
         }
-    }
-}
 
-/// Versions of PostgreSQL beside the one under test.
-private enum OtherVersion {
-    static func programs(_ version: Int) async -> String? {
-        let folder = Lab.variable("FOLDER") ?? "/var/tmp/postgres-versions"
-        let command = "\(Lab.root)/scripts/install-postgres \(version) \(folder)/\(version)"
-        guard let result = try? await Shell.run(command, seconds: 300), result.succeeded else { return nil }
-        return result.text
-    }
-}
+        @Test func `a step that fails after the commit point is reported, and continues once corrected`() async throws {
+            try await UpgradeScenario.with(members: 2) { scenario in
+                let (leader, replica) = (scenario.cluster.members[0], scenario.cluster.members[1])
+                async let watched = scenario.upgrade()
+                try await scenario.wait(for: .convert)
+                // This file is written between the two renames.
+                try await UpgradeScenario.shell(on: leader, "mkdir data.bin_dir")
+                let result = try await watched
+                #expect(!result.succeeded && result.output.contains("data.bin_dir"), "\(result)")
+                let why = try await replica.control("why")
+                #expect(why.output.contains("is stalled") && why.output.contains("data.bin_dir"), "\(why)")
+                #expect(try await UpgradeScenario.shell(on: replica, "cat data/PG_VERSION") == "15")
+                try await UpgradeScenario.shell(on: leader, "rmdir data.bin_dir")
+                try await scenario.expectAllRows(on: 17)
+            }
+        }
 
-extension Trait where Self == ConditionTrait {
-    fileprivate static func version(_ version: Int) -> Self {
-        .enabled("PostgreSQL \(version) can't be had here: scripts/install-postgres says why") {
-            getenv("PATRONI_EDGES") == nil ? true : await OtherVersion.programs(version) != nil
+        @Test func `a replica without space keeps its data until another copy exists`() async throws {
+            try await UpgradeScenario.with { scenario in
+                let (first, second) = (scenario.cluster.members[1], scenario.cluster.members[2])
+                // A sparse file makes the data larger than the free space.
+                let inflate = "truncate -s $(df --output=size -B1 . | tail -n 1) data/base/1/999999"
+                for member in [first, second] { try await UpgradeScenario.shell(on: member, inflate) }
+                let refusal = try await scenario.upgrade()
+                #expect(!refusal.succeeded && refusal.output.contains("--manual-reinit"), "\(refusal)")
+                #expect(try await scenario.upgrade("--force --manual-reinit").succeeded)
+                for member in [first, second] {
+                    try await eventually("\(member.name) waits") {
+                        try await member.rest("GET", "/why").body.contains("not deleting the old data") ? true : nil
+                    }
+                    try await UpgradeScenario.shell(on: member, "test -e data/base/1/999999")
+                }
+                #expect(try await first.control("reinit batman \(first.name) --force").succeeded)
+                try await scenario.expectAllRows(on: 17)
+            }
+        }
+
+        @Test func `a returning member keeps and reports the commits that only it has`() async throws {
+            var options = ClusterOptions()
+            options.dynamic = ["ttl: 20", "loop_wait: 2", "retry_timeout: 3", "maximum_lag_on_failover: 1000000000"]
+            try await UpgradeScenario.with(members: 2, options: options) { scenario in
+                let (old, new) = (scenario.cluster.members[0], scenario.cluster.members[1])
+                await scenario.writer.stop()
+                try await old.sql("CREATE TABLE orders (id int)")
+                try await eventually("the table is replicated") { try await new.sql("TABLE orders") }
+                try await new.stop()
+                try await old.sql("INSERT INTO orders VALUES (1)")
+                try await old.killNode()
+                try new.start()
+                try await scenario.cluster.waitForLeader(otherThan: old, within: .seconds(90))
+                try await eventually("the member key expires") {
+                    try await scenario.cluster.view().count == 1 ? true : nil
+                }
+                #expect(try await scenario.upgrade().succeeded)
+                try await scenario.cluster.becomeHealthy()
+                let lost = try await new.control("lost")
+                #expect(lost.output.contains("public.orders +1"), "\(lost)")
+                #expect(try await scenario.leftovers(on: old) == ["data-old-15"])
+            }
+        }
+
+        @Test func `tablespaces, a linked data directory and a separate config_dir are kept`() async throws {
+            var options = ClusterOptions()
+            options.dynamic.append("synchronous_mode: true")
+            let configure: (TestCluster) async throws -> Void = { cluster in
+                for member in cluster.members {
+                    try await UpgradeScenario.shell(
+                        on: member, "mkdir -m 700 'real data' space; ln -s 'real data' data")
+                    try await UpgradeScenario.configure(member, "config_dir", "\(member.folder)/etc")
+                }
+                let mapping = "\(cluster.members[0].folder)/space=\(cluster.members[1].folder)/space"
+                try await UpgradeScenario.configure(
+                    cluster.members[1], "basebackup", "[{tablespace-mapping: \(mapping)}]")
+            }
+            try await UpgradeScenario.with(members: 2, options: options, configure: configure) { scenario in
+                let (primary, replica) = (scenario.cluster.members[0], scenario.cluster.members[1])
+                try await replica.stop()
+                try await primary.sql("CREATE TABLESPACE space LOCATION '\(primary.folder)/space'")
+                try await primary.sql("CREATE TABLE spaced TABLESPACE space AS SELECT 7 AS n")
+                try await UpgradeScenario.shell(on: replica, "rm -r data/*")
+                try await scenario.cluster.becomeHealthy()
+                let result = try await scenario.upgrade()
+                #expect(result.succeeded, "\(result)")
+                try await scenario.expectAllRows(on: 17)
+                for member in [primary, replica] {
+                    #expect(try await member.sql("TABLE spaced") == "7")
+                    #expect(try await UpgradeScenario.shell(on: member, "readlink data") == "real data")
+                    try await eventually("only the new files are in the tablespace") {
+                        try await UpgradeScenario.shell(on: member, "ls space | cut -c 1-6") == "PG_17_" ? true : nil
+                    }
+                }
+            }
         }
     }
 }

@@ -1,0 +1,105 @@
+// Reads and writes the plan of a major upgrade in the DCS, and reports its progress.
+
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+
+struct UpgradeWatch {
+    let store: any ConfigurationStore
+    let session: ControlSession
+
+    /// How long the command waits for a stalled step to recover.
+    private static let stallTimeout: Duration = .seconds(20)
+    /// How long it waits for writes to resume after the last step.
+    private static let resumeTimeout: Duration = .seconds(120)
+
+    func plan() async throws(ControlError) -> MajorUpgrade? {
+        do throws(StoreFailure) { return try await store.readNewest(by: session.deadline()).upgrade } catch {
+            throw .failed(error.explanation)
+        }
+    }
+
+    func write(_ plan: MajorUpgrade, over last: MajorUpgrade?) async throws(ControlError) {
+        switch await store.writeUpgrade(plan, over: last, by: session.deadline()) {
+        case .written: return
+        case .conflict: throw .failed("the upgrade has just advanced. Check its state with --continue")
+        case .unknown(let failure): throw .failed("could not write the plan to the DCS: \(failure.explanation)")
+        }
+    }
+
+    /// Prints each step until the upgrade ends or stalls. Interrupting this does not affect the upgrade.
+    func follow(_ first: MajorUpgrade) async throws(ControlError) {
+        session.terminal.echo("The members continue without this command. Use --continue to watch again.")
+        var downtime = WriteDowntime(first)
+        var printed: (text: String, at: Moment)?
+        while true {
+            // The DCS might be unreachable for a while.
+            if let cluster = try? await store.readNewest(by: session.deadline()) {
+                guard let plan = cluster.upgrade else { throw .failed("the plan has been removed from the DCS") }
+                if plan.text != printed?.text {
+                    session.terminal.echo("\(LocalTime.clock(session.now))  \(plan.text)")
+                    printed = (plan.text, session.time.now)
+                }
+                downtime.observe(plan, at: session.time.now)
+                if downtime.isOngoing, !plan.isAway, await acceptsWrites(cluster),
+                    let text = downtime.end(at: session.time.now)
+                {
+                    session.terminal.echo(text)
+                }
+                let waited = session.time.now - (printed?.at ?? session.time.now)
+                if plan.step == .open, plan.problem != nil, waited > Self.stallTimeout {
+                    throw .failed(
+                        "the upgrade is stalled. Correct the cause, and it continues (--continue watches again)")
+                }
+                if !plan.isUnderway, !downtime.isOngoing || waited > Self.resumeTimeout {
+                    return try finish(plan, hasWrites: !downtime.isOngoing)
+                }
+            }
+            await session.time.sleep(until: session.deadline(.milliseconds(250)))
+        }
+    }
+
+    private func finish(_ plan: MajorUpgrade, hasWrites: Bool) throws(ControlError) {
+        printAdvice(plan)
+        if !hasWrites { throw .failed("writes have not resumed. Run patronictl why") }
+        if plan.step != .done { throw .failed("the cluster keeps its old version") }
+        session.terminal.echo(
+            "The primary is running PostgreSQL \(plan.version). Check with patronictl list that every replica is streaming."
+        )
+    }
+
+    func printAdvice(_ plan: MajorUpgrade) {
+        for text in plan.advice ?? [] { session.terminal.echo("NOTICE: \(text)") }
+    }
+
+    /// The plan does not show this: after an abort the old server has yet to start, and commits can wait for a standby.
+    private func acceptsWrites(_ cluster: Cluster) async -> Bool {
+        guard let leader = cluster.leaderMember, leader.isRunning else { return false }
+        switch WriteReport(json: await session.page("writes", of: leader, within: .seconds(6)))?.outcome {
+        case .written, .readOnly, .unasked: return true
+        case .unconfirmed, .refused, .silent, nil: return false
+        }
+    }
+}
+
+/// The time from the primary's shutdown until a write succeeds again.
+struct WriteDowntime {
+    private var since: Moment?
+    /// The shutdown happened before the command began to watch.
+    private var hasMissedStart: Bool
+
+    init(_ first: MajorUpgrade) { hasMissedStart = first.isAway }
+
+    var isOngoing: Bool { since != nil }
+
+    mutating func observe(_ plan: MajorUpgrade, at now: Moment) {
+        if plan.isAway { since = since ?? now }
+    }
+
+    /// Returns the line for the operator; nil if writes had not stopped.
+    mutating func end(at now: Moment) -> String? {
+        guard let since else { return nil }
+        defer { (self.since, hasMissedStart) = (nil, false) }
+        return "Writes were away for \(hasMissedStart ? "at least " : "")\((now - since).secondsRoundedUp) s"
+    }
+}

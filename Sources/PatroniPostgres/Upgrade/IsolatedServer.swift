@@ -1,0 +1,79 @@
+// A server that an upgrade runs with the member's real configuration, but without any effect on the outside.
+
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+
+struct IsolatedServer: Sendable {
+    enum Access: Sendable {
+        /// The workspace's own authentication file, on a private socket.
+        case upgradeOnly
+        /// The member's `pg_hba.conf` and TLS settings, on a private socket.
+        case configured
+        /// The same, and on an unused TCP port.
+        case listening(host: String, port: Int)
+    }
+
+    let data: FilePath
+    let programs: PostgresPrograms
+    let version: Int
+    let workspace: UpgradeWorkspace
+    /// The settings that the agent passes on the command line, where they override `postgresql.auto.conf`.
+    let controlled: [(name: String, value: String)]
+    /// The cluster might return to this data directory, so WAL that is not archived yet has to stay.
+    let preservesArchiveQueue: Bool
+
+    /// Relative to the workspace.
+    var configurationName: String { "postgresql-\(version).conf" }
+
+    /// For pg_ctl and pg_upgrade, which pass the text to a shell. PostgreSQL still validates the values that these override.
+    func options(_ access: Access) -> String {
+        var settings =
+            controlled + [
+                ("config_file", configurationName), ("data_directory", data.string),
+                ("external_pid_file", "pg_stat_tmp/isolated.pid"), ("logging_collector", "off"),
+                ("log_destination", "stderr"), ("synchronous_standby_names", ""),
+                // No subscription, scheduler or other background worker runs.
+                ("max_worker_processes", "0"), ("max_logical_replication_workers", "0"),
+                // The live server has the host's memory.
+                ("shared_buffers", "128MB"), ("huge_pages", "off"),
+                preservesArchiveQueue ? ("archive_command", "") : ("archive_mode", "off"),
+            ]
+        if version < 15 { settings.append(("stats_temp_directory", "pg_stat_tmp")) }
+        if version >= 15 { settings.append(("archive_library", "")) }
+        if version >= 17 { settings.append(("event_triggers", "off")) }
+        if case .upgradeOnly = access { settings += [("hba_file", UpgradeWorkspace.localAccess), ("ssl", "off")] }
+        return settings.map { "-c \($0.0)='\($0.1)'" }.joined(separator: " ")
+    }
+
+    /// Starts the server in binary upgrade mode, which also disables autovacuum, runs `body`, and stops the server. If this
+    /// throws, the server might still be running: see ``UpgradeWorkspace/terminateProcesses(on:time:)``.
+    func run(
+        _ access: Access, by deadline: Moment, _ body: () async throws(JobFailure) -> Void = {}
+    ) async throws(JobFailure) {
+        let log = workspace.path.appending("server.log")
+        let sockets = try await withFiles { () throws(FileError) -> FilePath in
+            try DurableFile.remove(log.string)
+            return workspace.socketDirectory
+        }
+        var (host, port) = ("", UpgradeWorkspace.port)
+        if case .listening(let address, let number) = access { (host, port) = (address, number) }
+        let options =
+            "-b -p \(port) \(options(access)) -c listen_addresses='\(host)' -c unix_socket_directories='\(sockets.string)'"
+        let (control, common) = (
+            programs.path(.controlCommand), ["--wait", "--timeout=600", "--pgdata=\(data.string)"]
+        )
+        let result = try await workspace.run(
+            control, ["start", "--log=\(log.string)", "--options=\(options)"] + common, with: programs, by: deadline)
+        if !result.isSuccess {
+            let end = await offPool { (try? FileReading.end(of: log.string, atMost: 4096)) ?? [] }
+            let lines = end.split(separator: 0x0A).suffix(4).map { Redaction.text(String(decoding: $0, as: UTF8.self)) }
+            throw JobFailure(
+                "PostgreSQL \(version) does not start with this member's configuration: "
+                    + (lines.isEmpty ? result.complaint : lines.joined(separator: " ")))
+        }
+        try await body()
+        try await workspace.require(control, ["stop", "--mode=fast"] + common, with: programs, by: deadline)
+    }
+}

@@ -1,0 +1,81 @@
+// The member's PostgreSQL configuration, applied to another data directory and version.
+
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+
+struct MemberConfiguration: Sendable {
+    /// The member's server with its real paths and its old version.
+    let server: LocalServer
+    let layout: UpgradeLayout
+
+    private var parameters: Parameters { ServerParameters.wanted(server) }
+
+    /// The file that the agent's `postgresql.conf` includes.
+    private var baseFile: FilePath {
+        FilePath(server.files.configurationDirectory)
+            .pushing(FilePath(server.settings.customConfigurationFile ?? server.files.baseConfiguration))
+    }
+
+    /// Blocking.
+    private func settingsFiles(in directory: FilePath) -> SettingsFiles {
+        SettingsFiles([layout.relocating(baseFile, to: directory), directory.appending("postgresql.auto.conf")])
+    }
+
+    /// Blocking.
+    var isDelayedReplica: Bool {
+        let name = "recovery_min_apply_delay"
+        let configured = ServerParameters.recoveryConfiguration(server)[name].map { [$0] } ?? []
+        return (configured + settingsFiles(in: layout.data).values(of: name))
+            .contains { ParameterNumber.integer($0, unit: "ms") != 0 }
+    }
+
+    /// Copies the member's files into `directory` and disables the settings in them that `programs` do not have. Returns the
+    /// names of those settings.
+    @discardableResult
+    func copyFiles(
+        to directory: FilePath, for programs: PostgresPrograms, by deadline: Moment
+    ) async throws(JobFailure) -> Set<String> {
+        let files = try await withFiles { () throws(FileError) -> SettingsFiles in
+            let logs =
+                ["log", "pg_log", parameters["log_directory"] ?? "log"]
+                + settingsFiles(in: layout.data).values(of: "log_directory")
+            let directories = logs.map { layout.relocating(layout.data.pushing(FilePath($0)), to: layout.data) }
+            try CarriedFiles(old: layout.data, new: directory, logDirectories: Set(directories)).copy()
+            return settingsFiles(in: directory)
+        }
+        let unknown = try await programs.unknownSettings(among: files.names, by: deadline)
+        return try await withFiles { () throws(FileError) in try files.disable(unknown, below: directory) }
+    }
+
+    /// Writes the `postgresql.conf` that the agent would write for `directory` into the workspace. Also returns the agent's
+    /// warnings about parameters that it omits or corrects.
+    func isolatedServer(
+        on directory: FilePath, programs: PostgresPrograms, version: Int, in workspace: UpgradeWorkspace,
+        by deadline: Moment
+    ) async throws(JobFailure) -> (server: IsolatedServer, warnings: [String]) {
+        var target = server
+        target.version = version * 10000
+        target.settings.customConfigurationFile = layout.relocating(baseFile, to: directory).string
+        var wanted = ServerParameters.wanted(target)
+        let access = ["hba_file": server.files.hostBasedAuthentication, "ident_file": server.files.identityMap]
+        for (name, path) in access {
+            wanted[name] = layout.relocating(FilePath(wanted[name] ?? path), to: directory).string
+        }
+        let known = await ConfiguredValues.known(programs, by: deadline)
+        let file = ServerConfiguration(target, knownSettings: known).text(WantedConfiguration(parameters: wanted))
+        let controlled = ServerParameters.options(wanted).filter { option in
+            !["listen_addresses", "port", "cluster_name", "max_worker_processes"].contains(option.name)
+                && option.value.allSatisfy { $0.isLetter || $0.isNumber }
+        }
+        let isolated = IsolatedServer(
+            data: directory, programs: programs, version: version, workspace: workspace, controlled: controlled,
+            preservesArchiveQueue: directory == layout.data)
+        try await withFiles { () throws(FileError) in
+            try DurableFile.write(workspace.path.appending(isolated.configurationName).string, file.text)
+        }
+        return (isolated, file.warnings)
+    }
+}

@@ -1,0 +1,149 @@
+// Performs the whole upgrade on a schema-only copy of the cluster, while the real server keeps running.
+
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+
+struct Rehearsal: Sendable {
+    let subject: UpgradeSubject
+    /// How the agent reaches the real server.
+    let login: ConnectionString
+
+    private var layout: UpgradeLayout { subject.configuration.layout.rehearsal }
+    private var facts: UpgradeFacts { subject.facts }
+
+    /// Adds its findings to `report`, and leaves nothing behind. A replica only starts the new version with its own
+    /// configuration, because its schema will come from the primary.
+    func run(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
+        try await Self.remove(layout, time: subject.time)
+        do throws(JobFailure) { try await perform(&report, by: deadline) } catch {
+            try? await Self.remove(layout, time: subject.time)
+            throw error
+        }
+        try await Self.remove(layout, time: subject.time)
+    }
+
+    private func perform(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
+        let conversion = try await Conversion(subject, in: layout, lastTimeline: nil, by: deadline)
+        report.note(.fine, "PostgreSQL \(subject.newVersion) starts with this member's configuration")
+        for text in conversion.omissions { report.note(.notice, text) }
+        facts.compare(with: conversion.offer, version: subject.newVersion, &report)
+        guard facts.isPrimary, report.isPossible else { return }
+        try await copySchema(by: deadline)
+        let began = subject.time.now
+        let (database, result) = try await conversion.run(by: deadline)
+        // The real upgrade also stops and starts the server, and writes to the DCS.
+        report.pause = subject.time.now - began + .seconds(2)
+        for text in result.advice { report.note(.notice, text) }
+        try await logIn(to: conversion.server, by: deadline)
+        _ = try await withFiles { () throws(FileError) in
+            try database.exchange(in: layout, programs: subject.oldPrograms.binDirectory)
+        }
+        report.note(
+            .fine, "pg_upgrade converted a copy of the schema, the login works, and the directories can be exchanged")
+    }
+
+    /// Creates a cluster of the old version with the same roles, databases and object IDs. It has no tablespaces, because their
+    /// directories belong to the real server.
+    private func copySchema(by deadline: Moment) async throws(JobFailure) {
+        let (workspace, programs, configuration) = (layout.workspace, subject.oldPrograms, subject.configuration)
+        let hasSeparateWAL = try await withFiles { () throws(FileError) in
+            try !configuration.layout.outsideDirectories(.wal).isEmpty
+        }
+        try await subject.initialize(
+            layout.data, programs: programs, version: facts.version,
+            options: hasSeparateWAL ? ["--waldir=\(layout.sibling(".wal").string)"] : [], in: workspace, by: deadline)
+        try await configuration.copyFiles(to: layout.data, for: programs, by: deadline)
+        let server = try await configuration.isolatedServer(
+            on: layout.data, programs: programs, version: facts.version, in: workspace, by: deadline
+        ).server
+        let sockets = await offPool { workspace.socketDirectory }
+        let target = [
+            "--host=\(sockets.string)", "--port=\(UpgradeWorkspace.port)", "--username=\(facts.traits.superuser)",
+        ]
+        var environment = PgUpgrade.environment(version: facts.version)
+        environment["PGOPTIONS"]? += " -c synchronous_commit=off"
+        try await server.run(.upgradeOnly, by: deadline) { () async throws(JobFailure) in
+            try await dump(.dumpAll, login["dbname"] ?? "postgres", ["--globals-only"], by: deadline)
+            try await workspace.require(
+                programs.path(.psql),
+                target + [
+                    "--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=on", "--dbname=template1", "--file=schema.dump",
+                ],
+                with: programs, environment: environment, by: deadline)
+            for name in facts.databases {
+                try await dump(.dump, name, ["--schema-only", "--format=custom", "--compress=0"], by: deadline)
+                // initdb has created these two, and a session cannot drop its own database.
+                let options =
+                    (["template1", "postgres"].contains(name) ? ["--clean"] : [])
+                    + ["--dbname=\(name == "template1" ? "postgres" : "template1")"]
+                try await workspace.require(
+                    programs.path(.restore),
+                    target + options + ["--create", "--no-tablespaces", "--exit-on-error", "schema.dump"],
+                    with: programs, environment: environment, by: deadline)
+            }
+        }
+    }
+
+    private func dump(
+        _ program: UpgradeProgram, _ database: String, _ options: [String], by deadline: Moment
+    ) async throws(JobFailure) {
+        var source = login.withoutPassword()
+        (source["dbname"], source["options"]) = (database, nil)
+        var environment = PgUpgrade.environment(version: facts.version)
+        environment["PGPASSWORD"] = login["password"]
+        // As the bootstrap superuser, pg_dumpall omits the one role that initdb has created.
+        var arguments = [
+            "--binary-upgrade", "--quote-all-identifiers", "--no-tablespaces", "--no-sync", "--no-password",
+            "--lock-wait-timeout=30000", "--role=\(facts.traits.superuser)", "--file=schema.dump",
+            "--dbname=\(source.text(version: facts.version * 10000))",
+        ]
+        if program == .dumpAll { arguments.append("--database=\(database)") }
+        try await layout.workspace.require(
+            subject.oldPrograms.path(program), arguments + options, with: subject.oldPrograms, environment: environment,
+            by: deadline)
+    }
+
+    /// Logs in as the agent does, through the member's `pg_hba.conf` and TLS settings, but on another port.
+    private func logIn(to server: IsolatedServer, by deadline: Moment) async throws(JobFailure) {
+        var connection = login
+        var access = IsolatedServer.Access.configured
+        if let host = login["host"], !host.hasPrefix("/"), !host.hasPrefix("@") {
+            guard let port = Machine.freePort() else { throw JobFailure("could not find an unused TCP port") }
+            (access, connection["port"]) = (.listening(host: host, port: Int(port)), String(port))
+        } else {
+            connection["host"] = await offPool { server.workspace.socketDirectory.string }
+            connection["port"] = String(UpgradeWorkspace.port)
+        }
+        connection["connect_timeout"] = "60"
+        try await server.run(access, by: deadline) { () async throws(JobFailure) in
+            do throws(SQLError) {
+                let session = try await SQLConnection.open(connection, by: deadline, time: subject.time)
+                // The isolated server has no archiver that would load it.
+                if let library = facts.archiveLibrary {
+                    _ = try await session.execute("LOAD \(SQLQuoting.literal(library))", by: deadline)
+                }
+                await session.close()
+            } catch { throw JobFailure("could not use PostgreSQL \(server.version) with the agent's login: \(error)") }
+        }
+    }
+
+    /// Removes everything that a rehearsal in `layout` has created, also if its agent was killed.
+    static func remove(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
+        // Without the marker the withdrawal also accepts a half-finished exchange.
+        try await withFiles { () throws(FileError) in
+            try DurableFile.remove(ConvertedDatabase.marker(layout).string)
+        }
+        try await layout.withdraw(time: time)
+        try await withFiles { () throws(FileError) in
+            let (parent, stem) = (layout.data.removingLastComponent(), layout.data.lastComponent?.string ?? "")
+            let suffixes = ["", ".wal", ".bin_dir", ".retired", ".upgrade-report", ".upgrade-data"]
+            for name in (try? FileReading.names(in: parent.string)) ?? []
+            where suffixes.contains(where: { name == stem + $0 }) || name.hasPrefix(stem + "-old-") {
+                try FileTree.remove(parent.appending(name).string)
+            }
+        }
+    }
+}

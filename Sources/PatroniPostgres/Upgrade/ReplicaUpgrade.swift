@@ -1,0 +1,124 @@
+// Gives a member with the old cluster a base backup of the new one, while its old data stay in place.
+
+import Logging
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+
+struct ReplicaUpgrade: Sendable {
+    let configuration: MemberConfiguration
+    let newPrograms: PostgresPrograms
+    let newVersion: Int
+    let logger: Logger
+    let time: any TimeSource
+
+    private var layout: UpgradeLayout { configuration.layout }
+    private var oldVersion: Int { configuration.server.version / 10000 }
+
+    /// Why the new cluster does not fit beside the old one; nil if it does. Blocking.
+    static func spaceShortage(in layout: UpgradeLayout) throws(FileError) -> String? {
+        let own = try ["base", "global"].map { layout.data.appending($0) } + layout.outsideDirectories(.wal)
+        var needs = [(directory: layout.data, bytes: own.reduce(0) { $0 + CarriedFiles.size(of: $1) })]
+        for directory in try layout.outsideDirectories(.tablespace) {
+            let index = needs.firstIndex { FileStamp.areOnOneDisk($0.directory.string, directory.string) == true }
+            let bytes = CarriedFiles.size(of: directory)
+            if let index { needs[index].bytes += bytes } else { needs.append((directory, bytes)) }
+        }
+        for (directory, bytes) in needs {
+            let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory.string).available)
+            if free < needed {
+                return
+                    "a second copy of the data needs \(needed >> 20) MB at \"\(directory)\", and \(free >> 20) MB are free"
+            }
+        }
+        return nil
+    }
+
+    /// Deletes the old tables. The control file and the configuration stay, so the member still counts as one with the old
+    /// cluster until the exchange.
+    func discardOldTables() async throws(JobFailure) {
+        try await withFiles { () throws(FileError) in
+            try FileTree.empty(layout.data.appending("base").string)
+            try RetiredData.removeTablespaces(of: layout.data, version: oldVersion)
+        }
+    }
+
+    /// Always uses pg_basebackup, because the backups that other methods restore are of the old cluster. The copy gets this
+    /// member's own configuration files.
+    func copy(
+        _ leader: ServerAddress, expecting identifier: SystemIdentifier, keepsOldData: Bool
+    ) async throws(JobFailure) {
+        let staged = try await withFiles { () throws(FileError) -> FilePath in
+            try layout.workspace.create()
+            return layout.staged
+        }
+        try await takeBaseBackup(of: leader, into: staged)
+        let reader = ControlDataReader(dataDirectory: staged.string, programs: newPrograms, time: time)
+        guard (try? await reader.read(by: time.now + .seconds(60)))?.systemIdentifier == identifier else {
+            throw JobFailure("the base backup of \(leader) is not of the upgraded cluster")
+        }
+        try await configuration.copyFiles(to: staged, for: newPrograms, by: time.now + .seconds(600))
+        try await withFiles { () throws(FileError) in
+            // pg_basebackup has copied the primary's mode, and the member's own files were made for this one.
+            try FileOwnership.setMode(try FileOwnership.of(layout.data.string)?.mode ?? 0o700, of: staged.string)
+            try StagedTablespaces(layout).finish()
+            try ConvertedDatabase(
+                identifier: identifier, oldVersion: oldVersion, programs: newPrograms.binDirectory,
+                retired: layout.retiredPath(version: oldVersion), walDirectory: try SeparateWAL(layout).save(),
+                disposal: keepsOldData ? nil : .everything
+            ).write(in: layout)
+        }
+    }
+
+    private func takeBaseBackup(of leader: ServerAddress, into staged: FilePath) async throws(JobFailure) {
+        var server = configuration.server
+        (server.version, server.settings.dataDirectory) = (newVersion * 10000, staged.string)
+        let creation = ReplicaCreation(server, newPrograms, logger: logger, time: time)
+        let connection = ConnectionString(to: leader, as: server.settings.replication)
+        let configured = creation.baseBackupArguments(connection.withoutPassword().text(version: server.version))
+        let sources = await creation.tablespaces(of: leader, [])
+        let mappings = try await withFiles { () throws(FileError) -> [String] in
+            // If the leader admits replication connections only, the member's own links name the same directories.
+            let known = try sources.isEmpty ? layout.outsideDirectories(.tablespace).map(\.string) : sources
+            return try StagedTablespaces(layout).begin(known.map { ($0, ReplicaCreation.place(of: $0, configured)) })
+        }
+        let arguments = configured.filter { !$0.hasPrefix("--waldir=") && !$0.hasPrefix("--tablespace-mapping=") }
+        try await layout.workspace.require(
+            newPrograms.path(.baseBackup), arguments + mappings, with: newPrograms,
+            environment: await ServerConfiguration(server).passfileEnvironment(for: connection), by: .distantFuture)
+    }
+
+    /// Records the commits that only this member has, as any reinitialization does. `lastTimeline`: where the old cluster ended.
+    /// Returns nil if the member's timeline is the one that was upgraded. The server must be stopped.
+    func keepUnreplicatedCommits(
+        _ control: ControlData, comparedWith leader: ServerAddress, lastTimeline: Timeline
+    ) async throws(JobFailure) -> LostTail? {
+        let server = configuration.server
+        guard let own = control.newestTimeline else { throw JobFailure("the control file has no timeline") }
+        let rows = await offPool { HistoryFile.read(own, in: server.files.wal)?.history.rows ?? [] }
+        let upgraded = try await history(of: leader).filter { $0.timeline <= lastTimeline }
+        guard let (timeline, position) = UpgradeTimeline.fork(of: own, own: rows, upgraded: upgraded) else {
+            return nil
+        }
+        let fork = Fork(
+            timeline: timeline, position: position, own: [own] + rows.map(\.timeline).reversed(),
+            systemIdentifier: control.systemIdentifier,
+            reached: max(control.checkpoint ?? .zero, control.minimumRecoveryEnd ?? .zero))
+        return await TailKeeper(server: server, logger: logger, time: time)
+            .keep(fork, names: server.connection(toLeader: leader, as: server.rewindUser))
+    }
+
+    private func history(of leader: ServerAddress) async throws(JobFailure) -> [TimelineHistory.Row] {
+        let deadline = time.now + .seconds(10)
+        do throws(SQLError) {
+            let connection = try await SQLConnection.open(
+                configuration.server.settings.replicationConnection(to: leader), by: deadline, time: time)
+            let timeline = try await ReplicationCommands.identify(connection, by: deadline).timeline
+            let text = try await ReplicationCommands.timelineHistory(timeline, on: connection, by: deadline)
+            await connection.close()
+            return TimelineHistory(historyFile: text).rows
+        } catch { throw JobFailure("could not read the timeline history of \(leader): \(error)") }
+    }
+}

@@ -1,0 +1,71 @@
+// Hands a WAL directory outside the data directory over from the old cluster to the new one. Blocking.
+
+import Glibc
+import PatroniCore
+import PatroniPlatform
+import SystemPackage
+
+/// The directory is often a mount point, so it cannot be renamed. It must also end up without a subdirectory of old files,
+/// because pg_basebackup requires it to be empty. The old WAL therefore moves into the old data directory.
+struct SeparateWAL: Sendable {
+    private let layout: UpgradeLayout
+    private var saved: FilePath { layout.workspace.path.appending("old-wal") }
+
+    init(_ layout: UpgradeLayout) { self.layout = layout }
+
+    /// Copies the old WAL into the workspace and returns its directory; nil if `pg_wal` is not a link. With `checkpoint`, older
+    /// segments that need no archiving and recycled ones are left out, as this runs while writes are stopped.
+    func save(since checkpoint: LSN? = nil, segmentSize: UInt64 = 1) throws(FileError) -> FilePath? {
+        guard let directory = try layout.outsideDirectories(.wal).first else { return nil }
+        try Self.copy(from: directory, to: saved) { name in
+            guard let checkpoint, name.utf8.count == 24, let high = UInt64(name.dropFirst(8).prefix(8), radix: 16),
+                let low = UInt64(name.suffix(8), radix: 16)
+            else { return true }
+            let (segment, first) = (high * (0x1_0000_0000 / segmentSize) + low, checkpoint.rawValue / segmentSize)
+            // pg_upgrade has started the old server once more, and that shutdown can switch to another segment.
+            return (first...first + 2).contains(segment)
+                || FileReading.exists(directory.appending("archive_status").appending(name + ".ready").string)
+        }
+        return directory
+    }
+
+    /// Can be repeated after an interruption at any point.
+    func handOver(_ directory: FilePath, retired: FilePath) throws(FileError) {
+        if FileReading.exists(saved.string), FileReading.exists(retired.string) {
+            try DurableFile.remove(retired.appending("pg_wal").string)
+            try DurableFile.move(saved.string, to: retired.appending("pg_wal").string)
+        }
+        let new = layout.staged.appending("pg_wal")
+        if try FileReading.kind(new.string, followsLinks: false) == .directory {
+            let folder = OutsideFolder(kind: .wal, path: directory.string)
+            for name in try FileReading.names(in: directory.string) where folder.isOurs(name, version: nil) {
+                try FileTree.remove(directory.appending(name).string)
+            }
+            try Self.copy(from: new, to: directory) { _ in true }
+            try DurableFile.move(new.string, to: layout.workspace.path.appending("new-wal").string)
+        }
+        if FileReading.link(new.string) == nil, symlink(directory.string, new.string) != 0 {
+            throw FileError("create the link", new.string, .last)
+        }
+        try DurableFile.syncDirectory(layout.staged.string)
+    }
+
+    private static func copy(
+        from source: FilePath, to target: FilePath, where isWanted: (String) -> Bool
+    ) throws(FileError) {
+        try FileTree.create(target.string, mode: try FileOwnership.of(source.string)?.mode ?? 0o700)
+        for name in try FileReading.names(in: source.string) where name != "lost+found" && isWanted(name) {
+            let (from, to) = (source.appending(name), target.appending(name))
+            switch try FileReading.kind(from.string, followsLinks: false) {
+            case .directory: try copy(from: from, to: to, where: isWanted)
+            case .file:
+                try DurableFile.remove(to.string)
+                if link(from.string, to.string) == 0 { continue }
+                try FileCopy.make(to.string, from: from.string, first: .max)
+                try FileOwnership.setMode(try FileOwnership.of(from.string)?.mode ?? 0o600, of: to.string)
+            case .link, .other, nil: continue
+            }
+        }
+        try DurableFile.syncDirectory(target.string)
+    }
+}

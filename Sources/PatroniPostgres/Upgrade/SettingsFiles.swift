@@ -1,0 +1,81 @@
+// The operator's PostgreSQL configuration files, found by following their include directives. Blocking.
+
+import PatroniPlatform
+import SystemPackage
+
+/// Only the server can validate these files. A line that is misread here is left as it is, and the server rejects it.
+struct SettingsFiles: Sendable {
+    struct Setting: Sendable, Hashable {
+        /// In lower case.
+        var name: String
+        var value: String
+    }
+
+    private(set) var settings: [FilePath: [Setting]] = [:]
+
+    /// PostgreSQL's limit.
+    private static let maximumDepth = 10
+
+    init(_ roots: [FilePath]) { for root in roots { read(root, depth: 0) } }
+
+    var names: Set<String> { Set(settings.values.joined().map(\.name)) }
+
+    func values(of name: String) -> [String] { settings.values.joined().filter { $0.name == name }.map(\.value) }
+
+    private mutating func read(_ path: FilePath, depth: Int) {
+        guard depth <= Self.maximumDepth, let real = FileReading.realPath(path.string).map({ FilePath($0) }),
+            settings[real] == nil, let bytes = try? FileReading.bytes(real.string, limit: ServerFileWriter.limit)
+        else { return }
+        settings[real] = []
+        for setting in bytes.split(separator: 0x0A).compactMap(Self.setting) {
+            let target = path.removingLastComponent().pushing(FilePath(setting.value))
+            switch setting.name {
+            case "include", "include_if_exists": read(target, depth: depth + 1)
+            case "include_dir":
+                let names = (try? FileReading.names(in: target.string)) ?? []
+                for name in names where name.hasSuffix(".conf") && !name.hasPrefix(".") {
+                    read(target.appending(name), depth: depth + 1)
+                }
+            default: settings[real]?.append(setting)
+            }
+        }
+    }
+
+    /// Turns the named settings into comments in the files below `directory`, and returns the names that it found there. Files
+    /// elsewhere are shared with the running server and stay unchanged.
+    func disable(_ names: Set<String>, below directory: FilePath) throws(FileError) -> Set<String> {
+        var disabled: Set<String> = []
+        for (path, found) in settings where path.starts(with: directory) {
+            let present = names.intersection(found.map(\.name))
+            if present.isEmpty { continue }
+            let bytes = try FileReading.bytes(path.string, limit: ServerFileWriter.limit)
+            let lines = bytes.split(separator: 0x0A, omittingEmptySubsequences: false).map { line -> [UInt8] in
+                let isDisabled = Self.setting(line).map { present.contains($0.name) } ?? false
+                return Array(isDisabled ? "# not in this version: ".utf8 : "".utf8) + line
+            }
+            let mode = try FileOwnership.of(path.string)?.mode ?? 0o600
+            try DurableFile.write(path.string, lines.joined(separator: [0x0A]), mode: mode)
+            disabled.formUnion(present)
+        }
+        return disabled
+    }
+
+    /// `name [=] value`; nil for a comment or an empty line.
+    private static func setting(_ line: ArraySlice<UInt8>) -> Setting? {
+        func endsWord(_ byte: UInt8) -> Bool { byte <= 0x20 || "#='".utf8.contains(byte) }
+        var rest = line.drop { $0 <= 0x20 }
+        let name = rest.prefix { !endsWord($0) }
+        if name.isEmpty { return nil }
+        rest = rest.dropFirst(name.count).drop { $0 <= 0x20 || $0 == UInt8(ascii: "=") }
+        var value = Array(rest.prefix { !endsWord($0) })
+        let quote = UInt8(ascii: "'")
+        if rest.popFirst() == quote {
+            while let byte = rest.popFirst() {
+                if byte == quote, rest.first != quote { break }
+                value.append(byte == quote || byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte)
+            }
+        }
+        return Setting(
+            name: String(decoding: name, as: UTF8.self).lowercased(), value: String(decoding: value, as: UTF8.self))
+    }
+}

@@ -1,0 +1,51 @@
+// Lets pg_basebackup fill tablespace directories that still hold the old cluster's files. Blocking.
+
+import Glibc
+import PatroniPlatform
+import SystemPackage
+
+/// pg_basebackup requires empty directories, so it writes into a subdirectory of each. The files of two major versions have
+/// different names and can be side by side afterwards.
+struct StagedTablespaces: Sendable {
+    private let layout: UpgradeLayout
+    private static let name = "patroni-upgrade"
+    /// The local tablespace directories, separated by NUL.
+    private var record: FilePath { layout.workspace.path.appending("tablespaces") }
+
+    init(_ layout: UpgradeLayout) { self.layout = layout }
+
+    /// Records the directories and returns pg_basebackup's options.
+    func begin(_ tablespaces: [(source: String, local: String)]) throws(FileError) -> [String] {
+        try DurableFile.write(record.string, tablespaces.map(\.local).joined(separator: "\0"))
+        func escaped(_ path: String) -> String {
+            String(decoding: path.utf8.flatMap { $0 == UInt8(ascii: "=") ? [0x5C, $0] : [$0] }, as: UTF8.self)
+        }
+        return tablespaces.map { source, local in
+            "--tablespace-mapping=\(escaped(source))=\(escaped(FilePath(local).appending(Self.name).string))"
+        }
+    }
+
+    /// The link changes before the files move, so that a withdrawal finds them after an interruption at any point.
+    func finish() throws(FileError) {
+        for folder in try OutsideFolder.all(of: layout.staged.string) {
+            let staging = FilePath(folder.path)
+            guard let link = folder.link, staging.lastComponent?.string == Self.name else { continue }
+            let directory = staging.removingLastComponent()
+            try DurableFile.remove(link)
+            if symlink(directory.string, link) != 0 { throw FileError("create the link", link, .last) }
+            try DurableFile.syncDirectory(FilePath(link).removingLastComponent().string)
+            // The source's directory can also hold the files of its old cluster.
+            let version = DataDirectoryVersion.read(layout.staged.string)
+            for name in try FileReading.names(in: staging.string) where folder.isOurs(name, version: version) {
+                try DurableFile.move(staging.appending(name).string, to: directory.appending(name).string)
+            }
+        }
+        try removeLeftovers()
+    }
+
+    func removeLeftovers() throws(FileError) {
+        for directory in ((try? FileReading.bytes(record.string)) ?? []).split(separator: 0) {
+            try FileTree.remove(FilePath(String(decoding: directory, as: UTF8.self)).appending(Self.name).string)
+        }
+    }
+}

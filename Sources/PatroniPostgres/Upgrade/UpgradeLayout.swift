@@ -1,0 +1,174 @@
+// The paths that a major upgrade uses, and the proof that its final renames are possible.
+
+import Glibc
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+
+/// Every directory is a sibling of the data directory. That keeps them on its file system, and a relative path that leads out of
+/// the data directory has the same target from each of them.
+struct UpgradeLayout: Sendable, Hashable {
+    /// `data_dir` as configured.
+    let configured: FilePath
+    /// The directory that `configured` leads to. A symbolic link stays in place while its target is exchanged.
+    let data: FilePath
+
+    /// Also resolves a link whose target is missing, as it is between the two renames. Blocking.
+    init(dataDirectory: String) {
+        configured = FilePath(dataDirectory)
+        var path = configured
+        for _ in 0..<40 {
+            guard let target = FileReading.link(path.string) else { break }
+            path = path.removingLastComponent().pushing(FilePath(target))
+        }
+        data = FilePath(FileReading.placeOf(path.string))
+    }
+
+    private init(data: FilePath) { (configured, self.data) = (data, data) }
+
+    func sibling(_ suffix: String) -> FilePath {
+        data.removingLastComponent().appending((data.lastComponent?.string ?? "") + suffix)
+    }
+
+    var workspace: UpgradeWorkspace { UpgradeWorkspace(path: sibling(".upgrade")) }
+
+    /// The new cluster, until it replaces the data directory. Earlier releases created it inside the workspace. Blocking.
+    var staged: FilePath {
+        let legacy = workspace.path.appending("data")
+        return FileReading.exists(legacy.string) ? legacy : sibling(".upgrade-data")
+    }
+
+    /// pg_upgrade's output and scripts.
+    var report: FilePath { sibling(".upgrade-report") }
+
+    /// The same layout around the schema-only copy that a rehearsal upgrades.
+    var rehearsal: UpgradeLayout { UpgradeLayout(data: sibling(".upgrade-rehearsal")) }
+
+    /// An unused name for the old data directory. Blocking.
+    func retiredPath(version: Int) -> FilePath {
+        var (path, number) = (sibling("-old-\(version)"), 1)
+        while FileReading.exists(path.string) || FileReading.link(path.string) != nil {
+            number += 1
+            path = sibling("-old-\(version)-\(number)")
+        }
+        return path
+    }
+
+    /// Maps a path inside the data directory to the same place in `directory`. Returns other paths unchanged.
+    func relocating(_ path: FilePath, to directory: FilePath) -> FilePath {
+        for prefix in [configured, data] {
+            var rest = path
+            if rest.removePrefix(prefix) { return directory.pushing(rest) }
+        }
+        return path
+    }
+
+    /// The tablespace and WAL directories that the data directory links to. Blocking.
+    func outsideDirectories(_ kind: OutsideFolder.Kind) throws(FileError) -> [FilePath] {
+        try OutsideFolder.all(of: data.string).filter { $0.kind == kind && $0.link != nil }
+            .map { FilePath(FileReading.placeOf($0.path)) }
+    }
+}
+
+// MARK: - Preconditions
+
+extension UpgradeLayout {
+    /// Why the data directory cannot be exchanged for one of `version`. Changes nothing that stays. Blocking.
+    func obstacles(version: Int) -> [String] {
+        var found = Self.obstacles(inShellPath: data) + mountObstacles()
+        do throws(FileError) {
+            found += try linkObstacles(version: version)
+            if found.isEmpty { try probeRename() }
+            try probeWrite(beside: FilePath(ProgramsNote.path(configured.string)))
+        } catch {
+            found.append(
+                "cannot exchange the data directory \"\(data)\": \(error). The directory that contains it must be writable"
+            )
+        }
+        return found
+    }
+
+    /// pg_upgrade and pg_ctl put paths into shell commands without escaping them.
+    static func obstacles(inShellPath path: FilePath) -> [String] {
+        guard path.string.utf8.contains(where: { $0 < 0x20 || "'\"$`\\".utf8.contains($0) }) else { return [] }
+        return ["pg_upgrade cannot use \"\(path)\": the path contains a quote, $, a backslash or a control character"]
+    }
+
+    /// A mount point cannot be renamed, and one inside the data directory would move away with the old cluster.
+    private func mountObstacles() -> [String] {
+        let table = (try? FileReading.bytes("/proc/self/mountinfo", limit: 64 << 20)) ?? []
+        return Self.mountPoints(table).filter { $0.starts(with: data) }.map { point in
+            point == data
+                ? "the data directory \"\(data)\" is a mount point. Move the data into a subdirectory of that file system"
+                : "\"\(point)\" is a mount point inside the data directory. Mount it elsewhere and use a symbolic link"
+        }
+    }
+
+    /// The fifth field of each line of `mountinfo`, which has three-digit octal escapes.
+    static func mountPoints(_ table: [UInt8]) -> [FilePath] {
+        table.split(separator: 0x0A).compactMap { line in
+            guard var rest = line.split(separator: 0x20).dropFirst(4).first else { return nil }
+            var bytes: [UInt8] = []
+            while let byte = rest.popFirst() {
+                if byte == 0x5C, let code = UInt8(String(decoding: rest.prefix(3), as: UTF8.self), radix: 8) {
+                    bytes.append(code)
+                    rest = rest.dropFirst(3)
+                } else {
+                    bytes.append(byte)
+                }
+            }
+            return FilePath(String(decoding: bytes, as: UTF8.self))
+        }
+    }
+
+    private func linkObstacles(version: Int) throws(FileError) -> [String] {
+        var found = CarriedFiles.serverDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
+            .map { data.appending($0) }.filter { FileReading.link($0.string) != nil }
+            .map { "\"\($0)\" is a symbolic link. Only pg_wal and tablespaces can be outside the data directory" }
+        let tablespaces = try outsideDirectories(.tablespace)
+        for directory in try tablespaces + outsideDirectories(.wal) {
+            if directory.starts(with: data) {
+                found.append(
+                    "the tablespace or WAL directory \"\(directory)\" is inside the data directory. Move it out")
+            } else if !Machine.mayWrite(directory.string) {
+                found.append("the directory \"\(directory)\" is not writable")
+            }
+        }
+        for directory in tablespaces {
+            for name in try FileReading.names(in: directory.string) where name.hasPrefix("PG_\(version)_") {
+                found.append("\"\(directory.appending(name))\" exists already. Remove it if no cluster uses it")
+            }
+        }
+        return found
+    }
+
+    /// The kernel checks permissions, mount points and attributes before it finds that the target is not empty. So this tests
+    /// the rename of the live data directory without performing it.
+    private func probeRename() throws(FileError) {
+        let target = sibling(".upgrade-probe")
+        try FileTree.create(target.appending("occupied").string)
+        let failure = rename(data.string, target.string) == 0 ? nil : FileError("rename", data.string, .last)
+        guard let failure else { return try DurableFile.move(target.string, to: data.string) }
+        try DurableFile.remove(target.appending("link").string)
+        let isLinked = link(data.appending("PG_VERSION").string, target.appending("link").string) == 0
+        let linkFailure = isLinked ? nil : FileError("create a hard link in", target.string, .last)
+        try FileTree.remove(target.string)
+        if ![ENOTEMPTY, EEXIST].contains(where: { failure.cause == .system(.init($0)) }) { throw failure }
+        if let linkFailure { throw linkFailure }
+    }
+
+    private func probeWrite(beside file: FilePath) throws(FileError) {
+        let probe = file.string + ".probe"
+        try DurableFile.write(probe, "")
+        try DurableFile.remove(probe)
+    }
+}
+
+/// Runs blocking file operations as a step of a job.
+func withFiles<Value: Sendable>(
+    _ body: @escaping @Sendable () throws(FileError) -> Value
+) async throws(JobFailure) -> Value {
+    do throws(FileError) { return try await offPool(body) } catch { throw JobFailure(error.description) }
+}

@@ -1,0 +1,61 @@
+// The findings about an upgrade that need no new cluster: paths, disk space, and settings of roles and databases.
+
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+
+extension UpgradeSubject {
+    /// For the new catalogs and their WAL. Tables share their files with the old cluster.
+    private static let requiredSpace: UInt64 = 1 << 30
+
+    func checkPreconditions(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
+        let layout = configuration.layout
+        let obstacles =
+            await offPool { layout.obstacles(version: newVersion) } + facts.obstacles
+            + [oldPrograms, newPrograms].flatMap { UpgradeLayout.obstacles(inShellPath: FilePath($0.binDirectory)) }
+        for text in obstacles { report.note(.obstacle, text) }
+        let upgrade = newPrograms.path(.upgrade)
+        if await offPool({ !FileReading.exists(upgrade) }) { report.note(.obstacle, "\"\(upgrade)\" is not installed") }
+        for name in try await newPrograms.unknownSettings(among: facts.attached, by: deadline).sorted() {
+            report.note(
+                .obstacle,
+                "PostgreSQL \(newVersion) has no setting \"\(name)\", which is set for a role or a database. Reset it")
+        }
+        let free = try await withFiles { () throws(FileError) in try FileSystemSpace.at(layout.data.string).available }
+        if free < Self.requiredSpace {
+            report.note(.obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
+        } else {
+            report.note(.fine, "\(free >> 20) MB are free")
+        }
+        if !facts.isPrimary { try await checkReplica(&report) }
+        if let warning = await registrationWarning(by: deadline) { report.note(.notice, warning) }
+    }
+
+    private func checkReplica(_ report: inout UpgradeReport) async throws(JobFailure) {
+        let (shortage, isDelayed) = try await withFiles { () throws(FileError) in
+            (try ReplicaUpgrade.spaceShortage(in: configuration.layout), configuration.isDelayedReplica)
+        }
+        report.hasSpaceForBothClusters = shortage == nil
+        switch (shortage, isDelayed) {
+        case (nil, false): report.note(.fine, "the old data are kept until the new copy has caught up")
+        case (nil, true): report.note(.notice, "this is a delayed replica: its old data are kept until you delete them")
+        case (let shortage?, false):
+            report.note(.notice, "\(shortage): this replica stops and waits until another one has the new cluster")
+        case (let shortage?, true):
+            report.note(
+                .notice,
+                "\(shortage): this delayed replica stops and keeps its old data until you run patronictl reinit")
+        }
+    }
+
+    /// Debian's packages delete the data directories of their registered clusters when they are purged.
+    func registrationWarning(by deadline: Moment) async -> String? {
+        let listing = try? await oldPrograms.run("pg_lsclusters", ["--no-header"], by: deadline)
+        let paths = [configuration.layout.configured, configuration.layout.data].map { " \($0.string) " }
+        let line = listing?.output.split(separator: "\n").first { line in paths.contains { line.contains($0) } }
+        guard let words = line?.split(separator: " "), words.count > 1 else { return nil }
+        return "WARNING: purging the package postgresql-\(words[0]) would delete the UPGRADED data, because the data "
+            + "directory is registered as cluster \(words[0])/\(words[1]). Follow \"Removing the old version\" in major-upgrade.md"
+    }
+}

@@ -1,0 +1,84 @@
+// The timeline of an upgraded cluster, which continues the old cluster's history.
+
+import PatroniCore
+import PatroniPlatform
+import PatroniPorts
+import SystemPackage
+
+/// pg_upgrade alone would restart at timeline 1. A replica would then find the old cluster's history files in the archive and
+/// try to follow them, and later promotions would overwrite them.
+struct UpgradeTimeline: Sendable {
+    let number: Timeline
+
+    init(_ number: Timeline) { self.number = number }
+
+    /// The first number that neither the DCS, nor `pg_wal`, nor the archive has seen.
+    init(
+        after recorded: Timeline?, _ configuration: MemberConfiguration, programs: PostgresPrograms, by deadline: Moment
+    ) async throws(JobFailure) {
+        let data = configuration.layout.data
+        let local = await offPool { HistoryFile.timelines(in: data.appending("pg_wal").string) }
+        var number = (local + [recorded ?? Timeline(1)]).reduce(Timeline(1), max).next
+        if let command = ServerParameters.recoveryConfiguration(configuration.server)["restore_command"],
+            !command.isEmpty
+        {
+            while await Self.isArchived(number, command, in: data, programs, by: deadline) { number = number.next }
+        }
+        self.number = number
+    }
+
+    /// Like PostgreSQL before a promotion, this takes a failure for a missing file.
+    private static func isArchived(
+        _ timeline: Timeline, _ command: String, in data: FilePath, _ programs: PostgresPrograms, by deadline: Moment
+    ) async -> Bool {
+        let copy = "pg_wal/upgrade-history.tmp"
+        let line = ArchiveCommand.text(command, path: copy, file: timeline.rawValue.inFileName + ".history")
+        let result = try? await programs.run(
+            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line], by: deadline)
+        return await offPool {
+            defer { try? FileTree.remove(data.appending(copy).string) }
+            return result?.isSuccess == true && CarriedFiles.size(of: data.appending(copy)) > 0
+        }
+    }
+
+    /// For pg_resetwal on the empty cluster. pg_upgrade runs pg_resetwal again, which never lowers a timeline. Running it
+    /// afterwards instead would remove the WAL of migrated logical slots.
+    var resetArguments: [String] { ["-l", number.rawValue.inFileName + 0.inFileName + 1.inFileName] }
+
+    /// The old timeline ends at the first segment boundary after its shutdown checkpoint. The new cluster's WAL begins at or
+    /// after that boundary, and a recovery of the old cluster ends there. Blocking.
+    func writeHistory(
+        from old: FilePath, leaving timeline: Timeline, after checkpoint: LSN, to new: FilePath, version: Int,
+        _ facts: UpgradeFacts
+    ) throws(FileError) {
+        let (oldWAL, newWAL) = (old.appending("pg_wal"), new.appending("pg_wal"))
+        let end = LSN((checkpoint.rawValue / facts.segmentBytes + 1) * facts.segmentBytes)
+        let rows =
+            (HistoryFile.read(timeline, in: oldWAL.string)?.history.rows ?? [])
+            + [.init(timeline: timeline, switchpoint: end, reason: "major upgrade to PostgreSQL \(version)")]
+        let mode = (try FileOwnership.of(new.string)?.mode ?? 0o700) & 0o640
+        try DurableFile.write(
+            HistoryFile.path(of: number, in: newWAL.string),
+            rows.map { "\($0.timeline)\t\($0.switchpoint)\t\($0.reason)\n" }.joined(), mode: mode)
+        guard facts.isArchiving else { return }
+        try DurableFile.write(
+            HistoryMark.ready.path(number, in: newWAL.appending("archive_status").string), "", mode: mode)
+    }
+
+    /// Where a member of the old cluster left the history that was upgraded; nil if all its WAL is part of that history.
+    /// `upgraded` ends with the row of the upgrade. `own` is the history of the member's timeline.
+    static func fork(
+        of timeline: Timeline, own: [TimelineHistory.Row], upgraded: [TimelineHistory.Row]
+    ) -> (timeline: Timeline, position: LSN)? {
+        var shared: (timeline: Timeline, position: LSN) = (Timeline(1), .zero)
+        let ends = own.map { ($0.timeline, $0.switchpoint) } + [(timeline, LSN(.max))]
+        for (index, (ours, theirs)) in zip(ends, upgraded).enumerated() {
+            if ours.0 != theirs.timeline { return shared }
+            // Only the upgraded primary wrote to its last timeline.
+            if ours.1 == LSN(.max), index == upgraded.count - 1 { return nil }
+            shared = (theirs.timeline, min(ours.1, theirs.switchpoint))
+            if ours.1 != theirs.switchpoint { return shared }
+        }
+        return shared
+    }
+}

@@ -1,0 +1,33 @@
+// The command line of `patronictl upgrade`, and the downtime that it reports.
+
+import ArgumentParser
+import PatroniCore
+import Testing
+
+@testable import PatroniControl
+
+@Suite struct UpgradeCommandTests {
+    @Test(arguments: [["--abort", "shop"], ["--continue", "shop"], ["--abort", "17", "shop"], ["17", "shop"]])
+    func `the cluster name is accepted with and without a version`(_ arguments: [String]) throws {
+        let command = try #require(try Patronictl.parseAsRoot(["upgrade"] + arguments) as? UpgradeCommand)
+        #expect(command.clusterName == "shop")
+    }
+
+    @Test(arguments: [["shop"], ["--check", "shop"], ["--abort", "shop", "other"], ["9"], []])
+    func `a missing or invalid version is rejected`(_ arguments: [String]) {
+        #expect(throws: (any Error).self) { try Patronictl.parseAsRoot(["upgrade"] + arguments) }
+    }
+
+    @Test func `an abort does not end the downtime`() {
+        let (plan, start) = (MajorUpgrade(UpgradeQuestion(version: 17)), Moment(nanoseconds: 0))
+        var downtime = WriteDowntime(plan)
+        downtime.observe(plan.at(.convert), at: start)
+        downtime.observe(plan.at(.cancelled), at: start + .seconds(1))
+        #expect(downtime.isOngoing)
+        #expect(downtime.end(at: start + .seconds(9)) == "Writes were away for 9 s")
+
+        var late = WriteDowntime(plan.at(.convert))
+        late.observe(plan.at(.convert), at: start)
+        #expect(late.end(at: start + .seconds(2)) == "Writes were away for at least 2 s")
+    }
+}

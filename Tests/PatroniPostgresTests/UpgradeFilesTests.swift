@@ -1,0 +1,175 @@
+// The files and processes of a major upgrade, without a database in the directories.
+
+import Glibc
+import PatroniConfiguration
+import PatroniCore
+import PatroniPlatform
+import SystemPackage
+import Testing
+
+@testable import PatroniPostgres
+
+@Suite struct UpgradeFilesTests {
+    /// `data` holds version 15 and the staged directory version 17.
+    private func with(_ body: (FilePath, UpgradeLayout) async throws -> Void) async throws {
+        var template = Array("/tmp/upgrade-XXXXXX".utf8CString)
+        let root = FilePath(String(cString: try #require(mkdtemp(&template))))
+        defer { try? FileTree.remove(root.string) }
+        try write(["data/PG_VERSION": "15\n", "data.upgrade-data/PG_VERSION": "17\n"], in: root)
+        let layout = UpgradeLayout(dataDirectory: "\(root)/data/")
+        try layout.workspace.create()
+        try await body(root, layout)
+    }
+
+    private func write(_ files: [String: String], in root: FilePath) throws {
+        for (name, text) in files {
+            try FileTree.create(root.appending(name).removingLastComponent().string)
+            try DurableFile.write(root.appending(name).string, text)
+        }
+    }
+
+    private func text(_ root: FilePath, _ name: String) -> String? {
+        try? FileReading.text(root.appending(name).string)
+    }
+
+    private func converted(_ root: FilePath, wal: FilePath? = nil) throws -> ConvertedDatabase {
+        ConvertedDatabase(
+            identifier: try #require(SystemIdentifier("7000000000000000002")), oldVersion: 15, programs: "/usr/17/bin",
+            retired: root.appending("data-old-15"), walDirectory: wal, disposal: .everything)
+    }
+
+    @Test func `the directories are siblings of the real data directory`() async throws {
+        try await with { root, layout in
+            #expect(layout.workspace.path == root.appending("data.upgrade"))
+            #expect(layout.obstacles(version: 17) == [] && text(root, "data/PG_VERSION") == "15\n")
+            try #require(symlink("missing/", "\(root)/link") == 0)
+            #expect(UpgradeLayout(dataDirectory: "\(root)/link/").staged == root.appending("missing.upgrade-data"))
+        }
+    }
+
+    @Test func `layouts that cannot be exchanged are obstacles`() async throws {
+        try await with { root, layout in
+            try write(
+                ["space/PG_17_1/1": "", "data/inner/1": "", "data/pg_tblspc/.keep": "", "a$b/PG_VERSION": ""], in: root)
+            for (target, link) in [("space", "pg_tblspc/1"), ("data/inner", "pg_wal"), ("space", "base")] {
+                try #require(symlink("\(root)/\(target)", "\(root)/data/\(link)") == 0)
+            }
+            let found = layout.obstacles(version: 17)
+            for name in ["space/PG_17_1", "data/inner", "data/base"] { #expect(found.contains { $0.contains(name) }) }
+            #expect(UpgradeLayout(dataDirectory: "\(root)/a$b").obstacles(version: 17).count == 1)
+        }
+    }
+
+    @Test func `links and unknown files are carried over, and initdb's access rules never stay`() async throws {
+        try await with { root, layout in
+            try write(
+                [
+                    "rules": "strict", "data/tls/deep/server.key": "key", "data/admins": "alice",
+                    "data/patroni.crt": "crt",
+                    "data/log/old.log": "", "data/base/1": "", "data/standby.signal": "", "data/patroni.lease": "",
+                    "data.upgrade-data/pg_hba.conf": "trust", "data.upgrade-data/pg_ident.conf": "initdb",
+                ], in: root)
+            try #require(symlink("../rules", "\(root)/data/pg_hba.conf") == 0)
+            let files = CarriedFiles(
+                old: layout.data, new: layout.staged, logDirectories: [layout.data.appending("log")])
+            for _ in 0..<2 { try files.copy() }
+            #expect(
+                try FileReading.names(in: layout.staged.string)
+                    == ["PG_VERSION", "admins", "log", "patroni.crt", "pg_hba.conf", "tls"])
+            #expect(FileReading.link("\(layout.staged)/pg_hba.conf") == "../rules")
+            #expect(
+                text(layout.staged, "pg_hba.conf") == "strict" && text(layout.staged, "tls/deep/server.key") == "key")
+            #expect(text(layout.staged, "log/old.log") == nil && text(layout.staged, "PG_VERSION") == "17\n")
+        }
+    }
+
+    @Test func `only included files inside the new directory are edited`() async throws {
+        try await with { root, layout in
+            let base = "# gone = 1\r\n  Gone=5\r\ngone_not = 1\ninclude_dir = 'it''s'\ninclude '../outside.conf'\n"
+            try write(["base.conf": base, "it's/a.conf": "gone 1", "other.conf": "gone = 1"], in: layout.staged)
+            try write(["outside.conf": "gone = 1\nalso_gone = 2"], in: root)
+            let files = SettingsFiles([layout.staged.appending("base.conf")])
+            #expect(files.names == ["gone", "gone_not", "also_gone"])
+            #expect(try files.disable(["gone", "also_gone"], below: layout.staged) == ["gone"])
+            #expect(text(layout.staged, "base.conf") == base.replacing("  Gone", with: "# not in this version:   Gone"))
+            #expect(text(layout.staged, "it's/a.conf") == "# not in this version: gone 1")
+            #expect(text(layout.staged, "other.conf") == "gone = 1")
+            #expect(text(root, "outside.conf") == "gone = 1\nalso_gone = 2")
+        }
+    }
+
+    @Test(arguments: 0...4) func `interrupted after any step, the exchange can be repeated`(_ steps: Int) async throws {
+        try await with { root, layout in
+            let (old, new) = ("000000010000000000000003", "000000020000000000000005")
+            try write(["wal/\(old)": "old", "wal/archive_status/\(old).ready": "", "wal/notes": ""], in: root)
+            try write(["pg_wal/\(new)": "new"], in: layout.staged)
+            try #require(symlink("\(root)/wal", "\(root)/data/pg_wal") == 0)
+            let wal = try #require(try SeparateWAL(layout).save())
+            let (converted, retired) = (try converted(root, wal: wal), root.appending("data-old-15"))
+            try converted.write(in: layout)
+            #expect(ConvertedDatabase.read(in: layout) == converted)
+            if steps > 0 { try DurableFile.move(layout.data.string, to: retired.string) }
+            if steps > 1 { try SeparateWAL(layout).handOver(wal, retired: retired) }
+            if steps > 2 { try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.data.string) }
+            if steps > 3 { try DurableFile.move(layout.staged.string, to: layout.data.string) }
+            #expect(try converted.exchange(in: layout, programs: "/usr/15/bin") == retired)
+            #expect(text(root, "data/PG_VERSION") == "17\n" && text(retired, "PG_VERSION") == "15\n")
+            #expect(FileReading.link("\(root)/data/pg_wal") == wal.string)
+            #expect(try FileReading.names(in: wal.string) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
+            #expect(!FileReading.exists(layout.workspace.path.string))
+            #expect(ProgramsNote.read("\(root)/data") == ProgramsNote(configured: "/usr/15/bin", folder: "/usr/17/bin"))
+        }
+    }
+
+    @Test func `an upgrade that an earlier release has converted is completed`() async throws {
+        try await with { root, layout in
+            try FileTree.remove(layout.staged.string)
+            let marker = #"{"identifier":"7000000000000000002","old_version":15,"bin_dir":"/usr/17/bin"}"#
+            try write(["data/PG_VERSION": "17\n", "converted": marker], in: layout.workspace.path)
+            _ = try #require(ConvertedDatabase.read(in: layout)).exchange(in: layout, programs: "/usr/15/bin")
+            #expect(text(root, "data/PG_VERSION") == "17\n" && text(root, "data-old-15/PG_VERSION") == "15\n")
+        }
+    }
+
+    @Test func `a withdrawal restores the control file, but never removes a half-exchanged cluster`() async throws {
+        try await with { root, layout in
+            try write(["data/global/pg_control.old": "old"], in: root)
+            try converted(root).write(in: layout)
+            try DurableFile.move(layout.data.string, to: "\(root)/aside")
+            await #expect(throws: (any Error).self) { try await layout.withdraw(time: SystemTime()) }
+            #expect(text(layout.staged, "PG_VERSION") == "17\n")
+            try DurableFile.move("\(root)/aside", to: layout.data.string)
+            try await layout.withdraw(time: SystemTime())
+            #expect(try FileReading.names(in: root.string) == ["data"] && text(root, "data/global/pg_control") == "old")
+        }
+    }
+
+    @Test func `the cleanup ends the upgrade's processes, and none that only names its directory`() async throws {
+        try await with { _, layout in
+            let arguments = ["-f", layout.workspace.path.appending(UpgradeWorkspace.localAccess).string]
+            let reader = try DetachedProcess.start("/usr/bin/tail", arguments, environment: [:])
+            defer { _ = try? reader.send(SIGKILL) }
+            let tool = try DetachedProcess.start(
+                "/usr/bin/tail", arguments, environment: [UpgradeWorkspace.marker: layout.workspace.path.string])
+            defer { _ = try? tool.send(SIGKILL) }
+            try await layout.workspace.terminateProcesses(on: [layout.data], time: SystemTime())
+            #expect(tool.hasExited && !reader.hasExited)
+        }
+    }
+
+    @Test func `the configured bin_dir is overridden until somebody changes it`() async throws {
+        try await with { root, layout in
+            let data = layout.data.string
+            try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: data)
+            // The second upgrade finds the first one's binaries in use.
+            try ProgramsNote.write("/usr/18/bin", insteadOf: "/usr/17/bin", for: data)
+            func folder(_ configured: String) throws -> String? {
+                try write(["patroni.yml": "postgresql: {data_dir: '\(data)', bin_dir: '\(configured)'}\n"], in: root)
+                return try ConfigurationLoader(path: "\(root)/patroni.yml", environment: [:]).load()
+                    .values["postgresql"]?["bin_dir"]?.string
+            }
+            #expect(try folder("/usr/15/bin") == "/usr/18/bin")
+            #expect(try folder("/usr/19/bin") == "/usr/19/bin")
+        }
+    }
+}
