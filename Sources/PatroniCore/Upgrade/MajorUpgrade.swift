@@ -211,3 +211,15 @@ extension Cluster {
         return initialize.identifier
     }
 }
+
+extension TimelineHistory.Row {
+    /// Stored in history files and in the DCS, so it must never change.
+    private static let upgradeReason = "major upgrade to PostgreSQL "
+
+    package init(endOf timeline: Timeline, at switchpoint: LSN, byUpgradeTo version: Int) {
+        self.init(timeline: timeline, switchpoint: switchpoint, reason: Self.upgradeReason + String(version))
+    }
+
+    /// The timeline ended with a clean shutdown of its primary, so no commit was lost there.
+    package var isUpgrade: Bool { reason.hasPrefix(Self.upgradeReason) }
+}

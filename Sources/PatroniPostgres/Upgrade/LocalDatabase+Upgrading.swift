@@ -49,14 +49,26 @@ extension LocalDatabase {
 
     private var upgradeLogin: ConnectionString { reaching.localConnection(.patroni, statementTimeout: false) }
 
+    /// Rehearsals use the same directories, and one continues after its client has disconnected.
+    private func beginRehearsal(by deadline: Moment) async throws(JobFailure) {
+        while upgrade.isBusy {
+            if Task.isCancelled || time.now >= deadline { throw JobFailure("another rehearsal is still running") }
+            await time.sleep(until: time.now + .milliseconds(200))
+        }
+        upgrade.isBusy = true
+    }
+
     // MARK: the primary
 
     package func examine(_ question: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
-        if upgrade.isBusy || upgrade.prepared != nil {
-            return UpgradeReport([UpgradeFinding(.obstacle, "a rehearsal or an upgrade is running on this member")])
+        do throws(JobFailure) { try await beginRehearsal(by: deadline) } catch {
+            return UpgradeReport([UpgradeFinding(.obstacle, error.explanation)])
         }
-        (upgrade.isBusy, upgrade.rehearsed) = (true, nil)
         defer { upgrade.isBusy = false }
+        if upgrade.prepared != nil {
+            return UpgradeReport([UpgradeFinding(.obstacle, "an upgrade is running on this member")])
+        }
+        upgrade.rehearsed = nil
         var report = UpgradeReport()
         let rehearsedSettings = settings
         do throws(JobFailure) {
@@ -78,12 +90,8 @@ extension LocalDatabase {
     package func prepareUpgrade(
         _ question: UpgradeQuestion, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) {
-        while upgrade.isBusy {
-            if Task.isCancelled || time.now >= deadline { throw JobFailure("another rehearsal is still running") }
-            await time.sleep(until: time.now + .milliseconds(200))
-        }
-        let last = upgrade.rehearsed
-        (upgrade.isBusy, upgrade.rehearsed) = (true, nil)
+        try await beginRehearsal(by: deadline)
+        let last = upgrade.rehearsed.take()
         defer { upgrade.isBusy = false }
         let subject = try await upgradeSubject(question, by: deadline)
         try await subject.configuration.layout.withdraw(time: time)
@@ -113,7 +121,7 @@ extension LocalDatabase {
         upgrade.converted = database.identifier
         let subject = conversion.subject
         result.advice = subject.facts.followUps(conversion.offer) + result.advice
-        if let warning = await subject.registrationWarning(by: deadline) { result.advice.append(warning) }
+        if let warning = await subject.registrationWarning() { result.advice.append(warning) }
         result.advice.append("pg_upgrade's output and scripts are in \"\(conversion.layout.report)\" on \(name)")
         return result
     }

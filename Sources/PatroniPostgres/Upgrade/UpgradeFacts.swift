@@ -33,6 +33,8 @@ struct UpgradeFacts: Sendable {
     /// The `application_name` of everything that streams from this server.
     var receivers: [String]
     var extensions: [Extension] = []
+    /// See ``VersionOffer/collations``.
+    var collations: [String: String] = [:]
 
     var segmentBytes: UInt64 { UInt64(traits.segmentSize) << 20 }
 
@@ -104,6 +106,12 @@ struct UpgradeFacts: Sendable {
                 "after the upgrade, run ALTER EXTENSION … UPDATE for \(outdated.prefix(20).joined(separator: ", "))\(more)"
             )
         }
+        for (provider, old) in collations.sorted(by: { $0.key < $1.key }) {
+            guard let new = offer.collations[provider], new != old else { continue }
+            texts.append(
+                "the new binaries use \(provider) collations of version \(new) instead of \(old). "
+                    + "After the upgrade, run REINDEX for the indexes that use such collations")
+        }
         if isArchiving {
             texts.append(
                 "existing backups cannot be rolled forward past the upgrade. Take a full backup immediately after it. "
@@ -120,8 +128,11 @@ extension UpgradeFacts {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(login, by: deadline, time: time)
             let found = try await read(connection, by: deadline)
+            // A library can lack a collation that initdb once imported, which is no reason to refuse the upgrade.
+            let collations = (try? await connection.query(VersionOffer.collationQuery, by: deadline)) ?? []
             await connection.close()
             if var facts = found {
+                for row in collations { facts.collations[row[0] ?? ""] = row[1] }
                 for name in facts.databases {
                     var other = login
                     other["dbname"] = name

@@ -29,7 +29,7 @@ extension UpgradeSubject {
             report.note(.fine, "\(free >> 20) MB are free")
         }
         if !facts.isPrimary { try await checkReplica(&report) }
-        if let warning = await registrationWarning(by: deadline) { report.note(.notice, warning) }
+        if let warning = await registrationWarning() { report.note(.notice, warning) }
     }
 
     private func checkReplica(_ report: inout UpgradeReport) async throws(JobFailure) {
@@ -50,12 +50,11 @@ extension UpgradeSubject {
     }
 
     /// Debian's packages delete the data directories of their registered clusters when they are purged.
-    func registrationWarning(by deadline: Moment) async -> String? {
-        let listing = try? await oldPrograms.run("pg_lsclusters", ["--no-header"], by: deadline)
-        let paths = [configuration.layout.configured, configuration.layout.data].map { " \($0.string) " }
-        let line = listing?.output.split(separator: "\n").first { line in paths.contains { line.contains($0) } }
-        guard let words = line?.split(separator: " "), words.count > 1 else { return nil }
-        return "WARNING: purging the package postgresql-\(words[0]) would delete the UPGRADED data, because the data "
-            + "directory is registered as cluster \(words[0])/\(words[1]). Follow \"Removing the old version\" in major-upgrade.md"
+    func registrationWarning() async -> String? {
+        await DebianCluster.owning(configuration.layout.data.string).first.map { cluster in
+            "WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the data "
+                + "directory is registered in \"\(cluster.configurationDirectory)\". "
+                + "Follow \"Removing the old version\" in major-upgrade.md"
+        }
     }
 }

@@ -34,7 +34,8 @@ struct UpgradeTimeline: Sendable {
         let copy = "pg_wal/upgrade-history.tmp"
         let line = ArchiveCommand.text(command, path: copy, file: timeline.rawValue.inFileName + ".history")
         let result = try? await programs.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line], by: deadline)
+            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line],
+            by: min(deadline, SystemTime().now + .seconds(120)))
         return await offPool {
             defer { try? FileTree.remove(data.appending(copy).string) }
             return result?.isSuccess == true && CarriedFiles.size(of: data.appending(copy)) > 0
@@ -55,7 +56,7 @@ struct UpgradeTimeline: Sendable {
         let end = LSN((checkpoint.rawValue / facts.segmentBytes + 1) * facts.segmentBytes)
         let rows =
             (HistoryFile.read(timeline, in: oldWAL.string)?.history.rows ?? [])
-            + [.init(timeline: timeline, switchpoint: end, reason: "major upgrade to PostgreSQL \(version)")]
+            + [TimelineHistory.Row(endOf: timeline, at: end, byUpgradeTo: version)]
         let mode = (try FileOwnership.of(new.string)?.mode ?? 0o700) & 0o640
         try DurableFile.write(
             HistoryFile.path(of: number, in: newWAL.string),

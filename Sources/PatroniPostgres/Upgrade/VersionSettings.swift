@@ -9,10 +9,19 @@ struct VersionOffer: Sendable, Hashable {
     /// Extension → default version.
     var extensions: [String: String] = [:]
 
+    /// Collation provider → the version of its library.
+    var collations: [String: String] = [:]
+
+    static let collationQuery =
+        "SELECT CASE collprovider WHEN 'i' THEN 'ICU' ELSE 'libc' END AS provider, "
+        + "max(pg_collation_actual_version(oid)) AS version FROM pg_collation "
+        + "WHERE collname IN ('und-x-icu', 'en_US.utf8') GROUP BY 1"
+
     /// For a server in single-user mode, where a query is one line.
     static let query =
         "SELECT 'setting ' || name || '=' || coalesce(boot_val, '') FROM pg_settings WHERE context <> 'internal' "
-        + "UNION ALL SELECT 'extension ' || name || '=' || coalesce(default_version, '') FROM pg_available_extensions"
+        + "UNION ALL SELECT 'extension ' || name || '=' || coalesce(default_version, '') FROM pg_available_extensions "
+        + "UNION ALL SELECT 'collation ' || provider || '=' || version FROM (\(collationQuery)) AS providers"
 
     /// Reads what a server in single-user mode prints: `1: ?column? = "setting work_mem=4096"   (typeid = …`.
     init(singleUserOutput text: String) {
@@ -24,6 +33,7 @@ struct VersionOffer: Sendable, Hashable {
             guard let equals = value.firstIndex(of: "=") else { continue }
             let text = String(value[value.index(after: equals)...])
             if value.hasPrefix("extension ") { extensions[String(value[..<equals].dropFirst(10))] = text }
+            if value.hasPrefix("collation ") { collations[String(value[..<equals].dropFirst(10))] = text }
             if value.hasPrefix("setting ") { defaults[String(value[..<equals].dropFirst(8))] = text }
         }
     }
