@@ -11,6 +11,10 @@ import Testing
         #expect(table.text() == "+--------+\n| A      |\n+--------+\n| a [2J  |\n| b      |\n+--------+")
     }
 
+    @Test func `a report keeps its lines and loses other control characters`() {
+        #expect("a\u{1B}[2J\r\n\tb\u{202E}".printableLines == "a [2J \n\tb ")
+    }
+
     @Test func `a quote before a combining mark is escaped in a connection string`() {
         #expect(LoadedLibpq.conninfo([("user", "a'\u{301} host=x")]) == "user='a\\'\u{301} host=x'")
     }

@@ -7,7 +7,7 @@ extension ControlSession {
     /// A text for people, or one document for programs.
     func show(_ text: String, _ json: JSON, _ format: OutputFormat) {
         switch format {
-        case .pretty, .tsv: terminal.write(text)
+        case .pretty, .tsv: terminal.write(text.printableLines)
         case .json: terminal.echo(json.text(.spaced))
         case .yaml, .yml: terminal.write(YAML.text(json))
         }

@@ -96,4 +96,11 @@ extension String {
         guard unicodeScalars.contains(where: \.isTerminalControl) else { return self }
         return String(String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl ? " " : $0 }))
     }
+
+    /// Like ``printable``, but keeps line feeds and tabs.
+    var printableLines: String {
+        String(
+            String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl && $0 != "\n" && $0 != "\t" ? " " : $0 })
+        )
+    }
 }

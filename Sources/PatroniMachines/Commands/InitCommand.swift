@@ -131,7 +131,7 @@ struct InitCommand: MachineCommand {
     private func plan(_ host: Host, _ store: JSONObject?) async throws(MachineFailure) -> (
         MachineRecord, changes: [String]
     ) {
-        try Inspection.require(["openssl": "openssl"])
+        try Inspection.require(["openssl"], from: .openssl)
         var machine = MachineRecord(
             scope: cluster, name: try options.memberName(),
             address: try OwnAddresses.here.choose(given: options.address),

@@ -43,7 +43,7 @@ struct JoinCommand: MachineCommand {
         }
         try await Host.changing { host throws(MachineFailure) in
             try await host.services.requireUnits()
-            try Inspection.require(["openssl": "openssl"])
+            try Inspection.require(["openssl"], from: .openssl)
             var setup: Setup
             if let known = try MachineRecord.read(host.layout) {
                 let text = known.plan?.files[SetupPlan.authority] ?? (try? OwnedFile.read(host.layout.authority)) ?? ""

@@ -14,7 +14,9 @@ struct MachineOptions: ParsableArguments {
     @Option(help: "PostgreSQL's port. (default: 5432, or the cluster's)")
     var port: Int?
 
-    @Option(help: "PostgreSQL's data directory. (default: /var/lib/postgresql/CLUSTER)", completion: .directory)
+    @Option(
+        help: "PostgreSQL's data directory. (default: /var/lib/postgresql/CLUSTER, or /var/lib/pgsql/CLUSTER on RHEL)",
+        completion: .directory)
     var dataDir: String?
 
     @Option(help: "The folder of PostgreSQL's programs. (default: the newest, or the cluster's version)")
@@ -44,7 +46,8 @@ struct MachineOptions: ParsableArguments {
     }
 
     func dataDirectory(scope: String) -> String {
-        dataDir.map { "/" + $0.split(separator: "/").joined(separator: "/") } ?? "/var/lib/postgresql/\(scope)"
+        dataDir.map { "/" + $0.split(separator: "/").joined(separator: "/") }
+            ?? "\(Distribution().postgresHome)/\(scope)"
     }
 
     /// A repeated command goes on with the first one's plan, so it must not ask for something else.

@@ -66,7 +66,7 @@ package struct MachineProgram: Sendable {
         let type = word.command
         let command: any MachineCommand
         do {
-            var parsed = try type.parseAsRoot(arguments)
+            var parsed = try type.parseAsRoot(OptionNames.separatingEmptyValues(arguments, helpDump: type._dumpHelp()))
             guard let own = parsed as? any MachineCommand else {
                 // `--help` was given.
                 try parsed.run()

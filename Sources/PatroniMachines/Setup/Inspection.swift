@@ -14,7 +14,11 @@ struct Inspection: Sendable {
         try await checkEarlierMember()
         var ports = machine.role == .witness ? [] : [layout.ports.restAPI, layout.ports.door]
         if machine.runsEtcd {
-            try Self.require(["etcd": "etcd-server", "etcdctl": "etcd-client"])
+            // patroni-etcd.service names this path and this user.
+            try Self.require(["/usr/bin/etcd", "etcdctl"], from: .etcd)
+            guard SystemUser.named(layout.etcd) != nil else {
+                throw MachineFailure("user \"\(layout.etcd)\" does not exist\n\(Distribution().hint(toInstall: .etcd))")
+            }
             guard OwnedFile.isEmpty(layout.etcdData) else {
                 throw MachineFailure("\(layout.etcdData) holds data of an earlier etcd: move that folder away first")
             }
@@ -32,12 +36,10 @@ struct Inspection: Sendable {
         plan.resident = try await resident(on: plan.port, machine)
     }
 
-    /// Program → the package that brings it.
-    static func require(_ programs: [String: String]) throws(MachineFailure) {
-        let missing = programs.filter { Machine.findProgram($0.key) == nil }.values.sorted()
-        guard missing.isEmpty else {
-            throw MachineFailure("programs are missing: apt install \(missing.joined(separator: " "))")
-        }
+    /// Throws unless `package` or a replacement provides all of `programs`, which are names in `PATH` or absolute paths.
+    static func require(_ programs: [String], from package: Distribution.Package) throws(MachineFailure) {
+        guard let missing = programs.first(where: { Machine.findProgram($0) == nil }) else { return }
+        throw MachineFailure("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
     }
 
     /// The folder of PostgreSQL's programs: of this major version, or else of the newest.
@@ -55,9 +57,9 @@ struct Inspection: Sendable {
             return folder
         }
         throw MachineFailure(
-            "the programs of PostgreSQL\(version.map { " \($0), which the cluster runs," } ?? "") are not "
-                + "\(given.map { "in \($0)" } ?? "installed"): apt install postgresql\(version.map { "-\($0)" } ?? ""), "
-                + "or name their folder with --bin-dir")
+            "could not find the programs of PostgreSQL\(version.map { " \($0), which the cluster runs" } ?? "")"
+                + "\(given.map { " in \"\($0)\"" } ?? "")\n\(Distribution().hint(toInstall: .postgres(version: version))) "
+                + "Alternatively, specify their directory with --bin-dir.")
     }
 
     private func checkEarlierMember() async throws(MachineFailure) {

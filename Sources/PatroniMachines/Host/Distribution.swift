@@ -1,0 +1,36 @@
+// The differences between Debian's packages and PGDG's packages for RHEL that `init` and `join` depend on.
+
+import PatroniPlatform
+
+enum Distribution: Sendable {
+    case debian, redHat
+
+    enum Package: Sendable {
+        case openssl, etcd
+        /// Nil selects the distribution's default version.
+        case postgres(version: Int?)
+    }
+
+    /// The family of the system whose files are below `root`.
+    init(root: String = "") {
+        let hasDNF = FileReading.exists(root + "/usr/bin/dnf")
+        self = hasDNF && !FileReading.exists(root + "/usr/bin/apt-get") ? .redHat : .debian
+    }
+
+    /// The home directory of the `postgres` user, and the parent of data directories.
+    var postgresHome: String { self == .debian ? "/var/lib/postgresql" : "/var/lib/pgsql" }
+
+    /// The advice that ends a message about missing programs.
+    func hint(toInstall package: Package) -> String {
+        let command =
+            switch (self, package) {
+            case (.debian, .openssl): "apt install openssl"
+            case (.debian, .etcd): "apt install etcd-server etcd-client"
+            case (.debian, .postgres(let version)): "apt install postgresql\(version.map { "-\($0)" } ?? "")"
+            case (.redHat, .openssl): "dnf install openssl"
+            case (.redHat, .etcd): "dnf install --enablerepo='pgdg-rhel*-extras' etcd"
+            case (.redHat, .postgres(let version)): "dnf install postgresql\(version.map(String.init) ?? "")-server"
+            }
+        return "HINT: Run \"\(command)\"."
+    }
+}
