@@ -17,10 +17,15 @@ package struct CatalogueEntry: Sendable, Hashable {
     /// pg_class keeps this file, unless VACUUM FULL has rewritten it.
     static let ownFile: UInt32 = 1259
 
-    static func all(in record: WALRecord, _ format: WALFormat, database: UInt32) -> [CatalogueEntry] {
+    /// - Parameter cache: Earlier rows of `pg_class`. An update record omits the unchanged beginning of the row.
+    static func all(in record: WALRecord, _ format: WALFormat, cache: inout TupleCache) -> [CatalogueEntry] {
         guard let parts = record.parts(format) else { return [] }
-        let rows = RowChange.all(in: record, parts, cache: nil) ?? []
-        return rows.compactMap { $0.new.flatMap { CatalogueEntry($0, format, database) } }
+        for block in parts.blocks where block.image != nil { cache.store(image: record.page(block), of: block) }
+        return (RowChange.all(in: record, parts, cache: cache) ?? []).compactMap { change in
+            guard let id = change.newID else { return nil }
+            cache.store(change.new, at: id)
+            return change.new.flatMap { CatalogueEntry($0, format, id.file.database) }
+        }
     }
 
     /// All these columns have a fixed size and are never null.

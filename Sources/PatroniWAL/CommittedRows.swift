@@ -61,6 +61,7 @@ package struct CommitCounter {
     private let catalogue: Set<RelationFile>
     private var open: [UInt32: Open] = [:]
     private var rows = PendingRowCounts()
+    private var classRows = TupleCache()
     private var horizon = TransactionHorizon()
     private var prepared: Set<UInt32> = []
     private var found = CommittedRows()
@@ -79,7 +80,7 @@ package struct CommitCounter {
             case .rows(let relation, let counts):
                 rows.add(counts, in: relation, by: record.transaction)
                 if relation.number == CatalogueEntry.ownFile {
-                    let entries = CatalogueEntry.all(in: record, format, database: relation.database)
+                    let entries = CatalogueEntry.all(in: record, format, cache: &classRows)
                     open[record.transaction, default: Open()].entries.formUnion(entries)
                 }
             case .truncated(let tables): open[record.transaction, default: Open()].truncated.formUnion(tables)
@@ -92,10 +93,16 @@ package struct CommitCounter {
             if cursor.next(UInt32.self) == 0 { open[record.transaction, default: Open()].newFiles.insert(file) }
         } else if let end = TransactionEnd(record, format) {
             take(end, isBehind: record.start >= place)
+        } else if record.manager == WALRecord.Manager.log {
+            // The first change of a page after a checkpoint is often that of a hint bit, which writes an image.
+            for block in record.parts(format)?.blocks ?? []
+            where block.relation.number == CatalogueEntry.ownFile && block.fork == 0 {
+                classRows.store(image: record.page(block), of: block)
+            }
         } else {
             switch RecordKind(record, format) {
             case .sequence, .generic: found.otherFiles.formUnion(record.parts(format)?.blocks.map(\.relation) ?? [])
-            case .unknown, .logicalMessage: open[record.transaction, default: Open()].hasUnknownRecords = true
+            case .unknown, .logicalMessage, .rows: open[record.transaction, default: Open()].hasUnknownRecords = true
             default: break
             }
         }

@@ -28,7 +28,7 @@ struct RowChange {
     var keepsIdentity = false
 
     /// Returns nil if the record is malformed. `cache` must already contain the record's page images.
-    static func all(in record: WALRecord, _ parts: WALRecord.Parts, cache: TupleCache?) -> [RowChange]? {
+    static func all(in record: WALRecord, _ parts: WALRecord.Parts, cache: TupleCache) -> [RowChange]? {
         guard let block = parts.blocks.first else { return nil }
         var parser = Parser(
             record: record, block: block, oldBlock: parts.blocks.dropFirst().first ?? block, cache: cache,
@@ -50,7 +50,7 @@ private struct Parser {
     let record: WALRecord
     let block: WALRecord.Block
     let oldBlock: WALRecord.Block
-    let cache: TupleCache?
+    let cache: TupleCache
     var main: ByteCursor
     var data: ByteCursor
 
@@ -90,7 +90,7 @@ private struct Parser {
         main.skip(1)
         let flags = main.next(UInt8.self)
         var change = RowChange(kind: flags & 0x08 != 0 ? .cancelInsert : .delete, oldID: id)
-        change.old = flags & 0x02 != 0 ? HeapTuple(record, &main) : cache?[id]
+        change.old = flags & 0x02 != 0 ? HeapTuple(record, &main) : cache[id]
         if flags & 0x04 != 0 { change.oldKey = HeapTuple(record, &main) }
         return change
     }
@@ -101,7 +101,7 @@ private struct Parser {
         let (lockBits, flags) = (main.next(UInt8.self), main.next(UInt8.self))
         main.skip(4)
         let newID = id(block, main.next(UInt16.self))
-        let stored = cache?[oldID]
+        let stored = cache[oldID]
         var change = RowChange(kind: .update, newID: newID, oldID: oldID)
         change.old = flags & 0x04 != 0 ? HeapTuple(record, &main) : stored
         if flags & 0x08 != 0 { change.oldKey = HeapTuple(record, &main) }

@@ -28,20 +28,22 @@ package struct WALChecksum {
 
     mutating func add(_ bytes: [UInt8], _ range: Range<Int>) {
         var state = state
-        bytes.withUnsafeBytes { bytes in
+        bytes[range].withUnsafeBufferPointer { bytes in
             Self.table.withUnsafeBufferPointer { table in
-                var position = range.lowerBound
-                while position + 8 <= range.upperBound {
-                    let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self))
-                    let mixed = word ^ UInt64(state)
-                    var next: UInt32 = 0
-                    for place in 0..<8 { next ^= table[(7 - place) * 256 + Int(mixed >> (8 * UInt64(place)) & 0xFF)] }
-                    state = next
-                    position += 8
+                guard let table = table.baseAddress, var next = bytes.baseAddress else { return }
+                var left = bytes.count
+                while left >= 8 {
+                    let (low, high) = (state & 0xFFFF, state &>> 16)
+                    state = table[1792 + Int(low & 0xFF) ^ Int(next[0])] ^ table[1536 + Int(low &>> 8) ^ Int(next[1])]
+                    state ^= table[1280 + Int(high & 0xFF) ^ Int(next[2])]
+                    state ^= table[1024 + Int(high &>> 8) ^ Int(next[3])]
+                    state ^= table[768 + Int(next[4])] ^ table[512 + Int(next[5])]
+                    state ^= table[256 + Int(next[6])] ^ table[Int(next[7])]
+                    (next, left) = (next + 8, left - 8)
                 }
-                while position < range.upperBound {
-                    state = state >> 8 ^ table[Int((state ^ UInt32(bytes[position])) & 0xFF)]
-                    position += 1
+                while left > 0 {
+                    state = state &>> 8 ^ table[Int(state & 0xFF) ^ Int(next[0])]
+                    (next, left) = (next + 1, left - 1)
                 }
             }
         }

@@ -119,12 +119,16 @@ struct LossScenario {
             tables.append(Table(name: "scratch", columns: []))
         }
         for index in 0..<number(2...4) { scripts += table("t\(index)") }
-        for setting in ["TimeZone = 'Asia/Kathmandu'", "DateStyle = 'SQL, DMY'", "IntervalStyle = sql_standard"]
-            + ["extra_float_digits = -3", "array_nulls = off", "xmloption = document", "backslash_quote = off"]
-        where chance(30) {
-            scripts.append("ALTER DATABASE \(SQLQuoting.identifier(database)) SET \(setting)")
-        }
         return scripts
+    }
+
+    /// Defaults of the database that change how values are parsed and printed.
+    mutating func settings() -> [String] {
+        [
+            "TimeZone = 'Asia/Kathmandu'", "DateStyle = 'SQL, DMY'", "IntervalStyle = sql_standard",
+            "extra_float_digits = -3", "array_nulls = off", "xmloption = document", "backslash_quote = off",
+            "standard_conforming_strings = off", "client_encoding = SQL_ASCII",
+        ].filter { _ in chance(30) }
     }
 
     private mutating func table(_ prefix: String) -> [String] {

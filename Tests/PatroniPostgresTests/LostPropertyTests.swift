@@ -25,6 +25,7 @@ import Testing
             let name = SQLQuoting.identifier(scenario.database)
             try await server.value("CREATE DATABASE \(name) ENCODING '\(scenario.encoding)' TEMPLATE template0")
             for _ in 0..<2 { sessions.append((try await server.connect(to: scenario.database), nil)) }
+            for setting in scenario.settings() { try await server.value("ALTER DATABASE \(name) SET \(setting)") }
             for script in scenario.schema() + ["SET lock_timeout = 1"] {
                 try await sessions[0].connection.execute(script, by: soon())
             }
