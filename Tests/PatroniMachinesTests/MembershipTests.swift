@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import Synchronization
 import TestSupport
 import Testing
 
@@ -77,6 +78,18 @@ import Testing
         #expect(await !membership(replacement).isRemoved())
         for agent in [running, restarted, new] { await agent.close() }
         withExtendedLifetime((pg1, replacement)) {}
+    }
+
+    @Test func `the operator is warned of a node that cannot detect its removal`() async throws {
+        let (pg1, admin) = try await first()
+        try await MaintenanceKeys(admin: admin, url: pg1.url).put(.status, "pg2", "{}")
+        let output = Mutex("")
+        var host = pg1.host
+        host.say = { line in output.withLock { $0 += line } }
+        await Removal(host: host, machine: pg1.record, admin: admin, names: [])
+            .warnOfEarlierReleases(["pg2", "pg3"], etcd: pg1.url)
+        #expect(output.withLock { $0.contains("pg3 might run an earlier release") && !$0.contains("pg2") })
+        withExtendedLifetime(pg1) {}
     }
 
     @Test func `after a snapshot restore the peer URL identifies a member`() {

@@ -41,6 +41,7 @@ struct TokenCommand: MachineCommand {
                 try await host.services.switchOff(Services.door)
                 return host.say("No token of \(machine.name) is valid any more, and its door is shut.")
             }
+            try await NodeMembership(host: host, machine: machine).requireMember()
             let entry = try await Self.open(host, life: validFor)
             host.say(Self.joinCommand(machine, entry.token))
             Output.complain("The token is good until \(Self.words(entry.ends)).")

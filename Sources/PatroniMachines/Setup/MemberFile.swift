@@ -53,7 +53,8 @@ enum MemberFile {
         "bootstrap.initdb": "How the data directory was made.",
         "postgresql": "The server that this member runs.",
         "postgresql.authentication": "The agent's logins, the same on all members.",
-        "postgresql.pg_hba": "Who may connect, and how. The agent writes pg_hba.conf from this list.",
+        "postgresql.pg_hba":
+            "The rules of pg_hba.conf. They override edit-config. Run patroni preflight after a change.",
         "postgresql.parameters": "Parameters for this machine alone.",
         "postgresql.parameters.unix_socket_directories": "The agent connects to its own server through this directory.",
         "postgresql.parameters.ssl": "Clients and standbys may encrypt their connections.",

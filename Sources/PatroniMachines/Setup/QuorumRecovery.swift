@@ -53,7 +53,8 @@ struct QuorumRecovery: Sendable {
 
     /// Why the operator's own settings prevent a promotion, or nil.
     func promotionObstacle(_ state: State) -> String? {
-        if state.configuration.cluster.isPaused, state.cluster?.leaderName != name {
+        if state.cluster?.leaderName == name { return nil }
+        if state.configuration.cluster.isPaused {
             return "the cluster is in maintenance mode. Run \"patronictl resume\""
         }
         if !state.configuration.agent.tags.mayLead {
