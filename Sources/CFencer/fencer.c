@@ -6,6 +6,7 @@
 #define _GNU_SOURCE
 #include "CFencer.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -73,6 +74,8 @@ struct cfencer_page {
     // The `server` value that the fencer looked for last: unchanged if it saw the process, negated if not.
     int64_t seen;
     char stat[8], command[8], session_title[16];
+    // The kernel's page size, which is up to 64 kB on arm64.
+    uint64_t memory_page_bytes;
 };
 
 // ---- what runs in the fencer ----
@@ -118,10 +121,15 @@ FENCER void give_back(struct cfencer_page *page, uint64_t from, uint64_t to) {
     kept[1][0] = (uint64_t)page->stack;
     kept[1][1] = (uint64_t)page->stack + STACK_BYTES;
     // The title and what lies above it.
-    kept[2][0] = (uint64_t)page->arguments & ~(uint64_t)4095;
-    kept[2][1] = ((uint64_t)page->arguments + page->arguments_bytes + 4095) & ~(uint64_t)4095;
-    kept[3][0] = (uint64_t)page->kernels & ~(uint64_t)4095;
-    kept[3][1] = page->kernels ? ((uint64_t)page->kernels + RSEQ_BYTES + 4095) & ~(uint64_t)4095 : 0;
+    kept[2][0] = (uint64_t)page->arguments;
+    kept[2][1] = (uint64_t)page->arguments + page->arguments_bytes;
+    kept[3][0] = (uint64_t)page->kernels;
+    kept[3][1] = page->kernels ? (uint64_t)page->kernels + RSEQ_BYTES : 0;
+    uint64_t mask = page->memory_page_bytes - 1;
+    for (int i = 0; i < 4; i++) {
+        kept[i][0] &= ~mask;
+        kept[i][1] = (kept[i][1] + mask) & ~mask;
+    }
     while (from < to) {
         // The next kept part, and what lies before it.
         uint64_t end = to, next = to;
@@ -478,9 +486,6 @@ FENCER int live(void *argument) {
 extern char __start_fencer_text[] __attribute__((visibility("hidden")));
 extern char __stop_fencer_text[] __attribute__((visibility("hidden")));
 
-// Missing before glibc 2.35, which did not register such memory with the kernel.
-extern const ptrdiff_t __rseq_offset __attribute__((weak));
-
 _Static_assert(sizeof(struct cfencer_page) <= PAGE_BYTES, "the page is too small");
 
 // Finds where the kernel looks for this process's command line; the environment lies behind it.
@@ -505,10 +510,13 @@ static void find_arguments(struct cfencer_page *page) {
 
 static void fill(struct cfencer_page *page, const char *directory, const char *title, const char *line) {
     find_arguments(page);
-    uint64_t code = (uint64_t)__start_fencer_text & ~(uint64_t)4095;
+    page->memory_page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
+    uint64_t code = (uint64_t)__start_fencer_text & ~(page->memory_page_bytes - 1);
     page->code = (char *)code;
     page->code_bytes = (uint64_t)__stop_fencer_text - code;
-    if (&__rseq_offset) page->kernels = (char *)__builtin_thread_pointer() + __rseq_offset;
+    // glibc registers this memory since 2.35. The lookup is at run time, because a binary linked for an older glibc also runs on newer ones.
+    const ptrdiff_t *rseq_offset = dlsym(RTLD_DEFAULT, "__rseq_offset");
+    if (rseq_offset) page->kernels = (char *)__builtin_thread_pointer() + *rseq_offset;
     page->agent = getpid();
     page->deadline = CFENCER_NEVER;
     page->held_from = CFENCER_NEVER;

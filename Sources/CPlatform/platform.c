@@ -2,6 +2,7 @@
 #define _GNU_SOURCE
 #include "CPlatform.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -73,6 +74,25 @@ int cplatform_pidfd_send_signal(int pidfd, int number) {
     return (int)syscall(SYS_pidfd_send_signal, pidfd, number, NULL, 0);
 }
 
+// Closes every descriptor above standard error in the child. glibc has a function for this only since 2.34.
+static int close_other_descriptors(posix_spawn_file_actions_t *actions) {
+    // The kernel assigns the lowest free number, so the margin covers what other threads open before the spawn.
+    enum { MARGIN = 256, WITHOUT_PROC = 65536 };
+    long highest = WITHOUT_PROC, limit = sysconf(_SC_OPEN_MAX);
+    DIR *directory = opendir("/proc/self/fd");
+    if (directory) {
+        highest = 2;
+        for (struct dirent *entry; (entry = readdir(directory));)
+            if (atol(entry->d_name) > highest) highest = atol(entry->d_name);
+        closedir(directory);
+    }
+    for (int descriptor = 3; descriptor <= highest + MARGIN && descriptor < limit; descriptor++) {
+        int code = posix_spawn_file_actions_addclose(actions, descriptor);
+        if (code) return code;
+    }
+    return 0;
+}
+
 // One list of steps, each of which may fail with an errno.
 static int prepare_spawn(posix_spawn_file_actions_t *actions, posix_spawnattr_t *attributes, int input, int output,
                          int error) {
@@ -84,7 +104,7 @@ static int prepare_spawn(posix_spawn_file_actions_t *actions, posix_spawnattr_t 
     if (code) return code;
     if (output >= 0 && (code = posix_spawn_file_actions_adddup2(actions, output, 1))) return code;
     if (error >= 0 && (code = posix_spawn_file_actions_adddup2(actions, error, 2))) return code;
-    if ((code = posix_spawn_file_actions_addclosefrom_np(actions, 3))) return code;
+    if ((code = close_other_descriptors(actions))) return code;
     sigfillset(&signals);
     if ((code = posix_spawnattr_setsigdefault(attributes, &signals))) return code;
     sigemptyset(&signals);
