@@ -13,7 +13,7 @@ ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|ChangingOver|InKub
 CLUSTERS = '--filter $(ROW)' '--filter IntegrationTests --skip $(ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package test-package test-machines test unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release package dist test-dist test-package test-machines test unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list these verbs
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -37,8 +37,19 @@ release: ## the static, stripped program in dist/, under both its names
 	ln -f dist/patroni dist/patronictl
 	@ls -l dist
 
-package: release ## the Debian package, from dist/
+package: install-dependencies release ## a Debian package for systems like this one, in dist/
 	scripts/package
+
+dist: ## the portable binary, .deb, .rpm, .tar.gz, SBOM and checksums in dist/ (needs micromamba; docs/packages.md)
+	@scripts/install-sysroot .build-sysroot
+	@scripts/install-dependencies --dist
+	$(MAKE) release
+	scripts/link-portable
+	scripts/dist
+
+test-dist: ## the artifacts of `make dist` on Debian 11 to 13, under glibc 2.28 and with rpm (needs root)
+	@scripts/install-dependencies --dist
+	scripts/test-dist
 
 test-package: release ## installs it in a clean Debian 12 and upgrades over a running cluster (needs root)
 	scripts/test-package
@@ -149,4 +160,4 @@ docs: build-tests ## rewrite what is written from the code: settings, rules, con
 	scripts/conformance-table
 
 clean: ## remove what was built
-	rm -rf .build .build-lint .build-release .build-coverage dist
+	rm -rf .build .build-lint .build-sysroot .build-release .build-coverage dist

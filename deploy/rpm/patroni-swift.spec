@@ -1,0 +1,95 @@
+# Packages the files that scripts/package-rpm has staged. The paths and the unit name are those of PGDG's patroni package.
+
+%global debug_package %{nil}
+%global _build_id_links none
+%global __os_install_post %{nil}
+# rpm 4.14 in RHEL 8 can read these formats.
+%global _binary_payload w6.xzdio
+%global _binary_filedigest_algorithm 8
+%global dropin /etc/systemd/system/patroni.service.d/00-previous-package.conf
+
+Name: patroni-swift
+Version: %{package_version}
+Release: 1
+Summary: High availability for PostgreSQL, compatible with Patroni
+Group: Applications/Databases
+License: MIT
+Packager: The project's developers <noreply@localhost>
+Provides: patroni = 4.1.5
+Conflicts: patroni
+Requires: util-linux
+Requires(pre): shadow-utils
+Recommends: etcd
+Recommends: openssl
+
+%description
+An agent on each PostgreSQL node elects a leader through a distributed
+configuration store, manages replication and fails over. It replaces
+Patroni 4.1, with the same configuration, REST API and commands.
+
+%prep
+
+%build
+
+%install
+cp -a %{stage}/. %{buildroot}
+install -d %{buildroot}/etc/patroni
+
+%check
+%{buildroot}/usr/bin/patronictl --help > /dev/null
+
+%pre
+# The account is the one that the PostgreSQL packages create.
+getent group postgres > /dev/null || groupadd -r -o -g 26 postgres
+getent passwd postgres > /dev/null ||
+    useradd -r -o -u 26 -g postgres -M -d /var/lib/pgsql -s /bin/bash -c "PostgreSQL Server" postgres
+
+%post
+# PGDG's unit reads only patroni.yml. Other files that were next to it must not become part of the configuration.
+if [ "$1" = 1 ] && [ -e /etc/patroni/patroni.yml ] && [ ! -e /var/lib/patroni/machine.json ] &&
+    [ ! -e /etc/systemd/system/patroni.service ] &&
+    ls /etc/patroni | grep -vx patroni.yml | grep -qE '\.ya?ml$'; then
+    mkdir -p "$(dirname %{dropin})"
+    cat > %{dropin} << END
+# Written by the patroni-swift package. Delete this file to merge all files in /etc/patroni.
+[Service]
+ExecStart=
+ExecStart=/usr/bin/patroni /etc/patroni/patroni.yml
+END
+fi
+[ -d /run/systemd/system ] || exit 0
+systemctl daemon-reload || :
+[ "$1" -gt 1 ] || exit 0
+# Stopping the agent would stop PostgreSQL. If it is killed, systemd starts the new agent, which takes over the running server.
+if systemctl is-active --quiet patroni; then
+    systemctl kill --kill-who=main --signal=KILL patroni || :
+fi
+systemctl try-restart patroni-care patroni-door || :
+
+%preun
+if [ "$1" = 0 ] && [ -d /run/systemd/system ]; then
+    systemctl stop patroni patroni-care patroni-door patroni-etcd || :
+fi
+
+%postun
+[ "$1" = 0 ] || exit 0
+[ ! -d /run/systemd/system ] || systemctl daemon-reload || :
+for directory in /etc/patroni /etc/patroni-etcd /var/lib/patroni; do
+    [ -z "$(ls -A $directory 2> /dev/null)" ] ||
+        echo "patroni-swift: $directory was not deleted. It can contain passwords, keys or data."
+done
+
+%files
+%dir %attr(750, root, postgres) /etc/patroni
+/usr/bin/patroni*
+/usr/lib/systemd/system/patroni*.service
+/usr/share/bash-completion/completions/*
+/usr/share/fish/vendor_completions.d/*
+/usr/share/zsh/site-functions/*
+/usr/share/patroni-swift
+%doc /usr/share/man/man1/*
+%doc /usr/share/doc/patroni-swift
+
+%changelog
+* %{package_date} The project's developers <noreply@localhost> - %{version}-1
+- See CHANGELOG.md in the documentation directory.
