@@ -158,7 +158,15 @@ def restore(site):
         until(lambda m=machine: m.run(command + ' --attempt 2', loud=True), 90)
     until(lambda: expect(primary(machines), 'no primary'), 180)
     expect(sql(primary(machines), 'SELECT count(*) FROM rows') == rows, 'commits are lost')
-    healthy(machines, machines)
+    survivor = healthy(machines, machines)
+
+    say('only the primary survives, without etcd data')
+    lost = [machine for machine in machines if machine is not survivor]
+    for machine in lost:
+        machine.die()
+    survivor.run(f'systemctl stop patroni-etcd; rm -r /var/lib/patroni/etcd/member; {command} --attempt 3 --force')
+    survivor.run(f'patroni remove --force --accept-data-loss --yes {lost[0].name} {lost[1].name}', loud=True)
+    healthy([survivor], [survivor])
 
 
 def mixed(site):

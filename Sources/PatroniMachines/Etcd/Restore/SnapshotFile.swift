@@ -45,8 +45,9 @@ struct SnapshotFile: Sendable {
                 ] + (skipsHashCheck ? ["--skip-hash-check"] : []), within: .seconds(600))
         } catch {
             throw MachineFailure(
-                "could not restore the snapshot \"\(path)\": \(error)\nHINT: A missing hash usually means that the file is "
-                    + "truncated. Use --skip-hash-check only for a copy of etcd's database file.")
+                "could not restore the snapshot \"\(path)\": \(error.description.prefix(300))\n"
+                    + "HINT: A hash error or a crash means that the file is truncated or damaged. "
+                    + "Use --skip-hash-check only for a copy of etcd's database file.")
         }
     }
 
