@@ -53,6 +53,9 @@ import Testing
         let nodes = try await cluster()
         let (pg1, pg2, pg3) = (nodes[0], nodes[1], nodes[2])
         try await put("initialize", "7000000000000000001", on: pg1)
+        let admin = try EtcdAdmin(pg1.host, pg1.record)
+        _ = await NodeStatus(availableSpace: 1, certificateExpiry: pg3.host.time.wallTime, witnessAddress: "127.0.0.3")
+            .exchange(as: "pg3", among: try await admin.survey(), MaintenanceKeys(admin: admin, url: pg1.url))
         try await put("members/pg1", "{}", on: pg1)
         try await put("marker", "snapshot", on: pg1)
         let file = try await EtcdSnapshots(host: pg1.host).take(from: pg1.url, label: "manual")
@@ -66,7 +69,7 @@ import Testing
         let plans = [try await plan(file, on: pg1), try await plan(file, on: pg2), try await plan(file, on: pg3)]
         #expect(
             try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.state)
-                == .init(systemIdentifier: "7000000000000000001", members: ["pg1"]))
+                == .init(systemIdentifier: "7000000000000000001", members: ["pg1"], witnessAddresses: ["127.0.0.3"]))
         #expect(Set(plans.map(\.id)).count == 1)
         #expect(await complaint { try await plans[0].rehearse(in: pg1.layout.state, force: false) }.contains("--force"))
 
@@ -97,6 +100,11 @@ import Testing
         pg3.stopEtcd()
         try OwnedFile.remove(pg3.layout.etcdData)
         #expect(await complaint { _ = try plans[2].isComplete() }.contains("--attempt"))
+        try EtcdUpgradePath(own: "3.4.23", oldest: "3.4.23").record(pg3.layout, isComplete: true)
+        #expect(
+            await complaint { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }.contains("has been lost"))
+        try EtcdUpgradePath(own: "3.4.23", oldest: "3.4.23").record(pg2.layout, isComplete: true)
+        try EtcdStartCheckCommand.check(pg2.layout, installed: nil)
         withExtendedLifetime(nodes) {}
     }
 
@@ -107,6 +115,8 @@ import Testing
             let contents = SnapshotFile.Contents(systemIdentifier: identifier, isUpgradeUnderway: isUpgrading)
             return check.obstacle(to: contents, scope: "shop", force: force) ?? ""
         }
+        let withWitness = SnapshotFile.Contents(systemIdentifier: "7000000001", witnessAddresses: ["10.0.0.3"])
+        #expect(RestoreCheck(unreachable: ["10.0.0.3"]).obstacle(to: withWitness, scope: "shop", force: false) == nil)
         let healthy = RestoreCheck(
             systemIdentifiers: ["7000000001"], hasRunningPrimary: true, unreachable: ["10.0.0.3"])
         #expect(obstacle("7000000001", healthy).isEmpty)

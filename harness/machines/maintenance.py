@@ -148,8 +148,9 @@ def restore(site):
     for machine in machines:
         machine.die()
     for machine in machines:
-        shutil.rmtree(machine.disk / 'upper/var/lib/patroni/etcd')
+        shutil.rmtree(machine.disk / 'upper/var/lib/patroni/etcd/member')
     pg1.boot()
+    shows(pg1, 'journalctl -b -u patroni-etcd', 'has been lost')
     refuses(pg1, command, '--attempt')
     refuses(pg1, command + ' --attempt 2', 'is not responding')
     for machine in machines[1:]:

@@ -91,7 +91,8 @@ struct EtcdRestoreCommand: MachineCommand {
                 "Restore \(restore.id) is complete on \(node.name). "
                     + (await restore.waitForQuorum()
                         ? "The restored etcd cluster has quorum."
-                        : "The restored etcd cluster does not have quorum yet."))
+                        : "This member does not have quorum yet. If most nodes are already restored, check "
+                            + "\"journalctl -u patroni-etcd\"."))
             if others.isEmpty { return }
             host.say(
                 "Unless you have done so, run the same command with the same file on \(others.listed("and")). It must print "
@@ -123,6 +124,14 @@ struct EtcdStartCheckCommand: MachineCommand {
     static func check(_ layout: Layout, installed: String?) throws(MachineFailure) {
         if try RestoreJournal.read(layout).isReplacingData {
             throw MachineFailure("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
+        }
+        // Without its data, a member bootstraps a second cluster, or joins a restored one under an ID that the restore reuses.
+        if EtcdUpgradePath.recorded(layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
+            OwnedFile.isEmpty(layout.etcdData + "/member/wal")
+        {
+            throw MachineFailure(
+                "cannot start etcd: its data in \"\(layout.etcdData)\" has been lost\nHINT: If etcd has quorum, remove "
+                    + "this node and join it again. Otherwise run \"patroni etcd restore\" on every node.")
         }
         // etcd itself decides whether its data allows a downgrade.
         guard let installed, let path = EtcdUpgradePath.recorded(layout), !path.isDowngrade(to: installed),

@@ -17,6 +17,13 @@ struct EtcdSettings: Sendable {
         return value.flatMap { $0 > 0 ? $0 : nil } ?? Self.defaultQuota
     }
 
+    /// False if the operator has moved etcd's data or its WAL.
+    var usesDefaultDirectories: Bool {
+        let lines = ((try? FileReading.text(layout.etcdSettings)) ?? "").split(separator: "\n").map(String.init)
+        let directories = lines.filter { $0.contains("ETCD_DATA_DIR") || $0.contains("ETCD_WAL_DIR") }
+        return directories == ["ETCD_DATA_DIR=\(layout.etcdData)"]
+    }
+
     /// Accepts only `https://HOST:PORT`. Every client of etcd can change the members' URLs, so they are untrusted input.
     static func check(url: String) throws(MachineFailure) {
         let pattern = #/https://(?:[A-Za-z0-9][A-Za-z0-9._\-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}/#

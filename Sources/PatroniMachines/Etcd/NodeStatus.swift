@@ -7,6 +7,8 @@ struct NodeStatus: Sendable, Equatable {
     /// Bytes available to etcd.
     var availableSpace: Int64
     var certificateExpiry: WallTime
+    /// Set by a witness, so that a restore does not expect an agent at that address.
+    var witnessAddress: String?
 
     /// Publishes this status if it has changed materially, and returns the status of each member that has one.
     func exchange(as name: String, among survey: EtcdSurvey, _ keys: MaintenanceKeys) async -> [String: NodeStatus] {
@@ -22,13 +24,14 @@ struct NodeStatus: Sendable, Equatable {
     }
 
     private func isClose(to other: NodeStatus) -> Bool {
-        certificateExpiry == other.certificateExpiry
+        certificateExpiry == other.certificateExpiry && witnessAddress == other.witnessAddress
             && abs(availableSpace - other.availableSpace) <= availableSpace / 10
     }
 
     private var text: String {
         let json: JSON = [
-            "available_space": .int(availableSpace), "certificate_expiry": .string(certificateExpiry.iso8601()),
+            "available_space": .int(availableSpace), "witness_address": JSON(witnessAddress),
+            "certificate_expiry": .string(certificateExpiry.iso8601()),
         ]
         return json.text()
     }
@@ -38,13 +41,14 @@ extension NodeStatus {
     init(_ certificates: NodeCertificates) {
         let space = try? FileSystemSpace.at(certificates.host.layout.etcdData)
         self.init(
-            availableSpace: Int64(clamping: space?.available ?? 0), certificateExpiry: certificates.earliestExpiry)
+            availableSpace: Int64(clamping: space?.available ?? 0), certificateExpiry: certificates.earliestExpiry,
+            witnessAddress: certificates.node.role == .witness ? certificates.node.address : nil)
     }
 
-    private init?(text: String) {
+    init?(text: String) {
         guard let json = try? JSON.parse(text), let space = json["available_space"]?.int, space >= 0,
             let expiry = json["certificate_expiry"]?.wallTime
         else { return nil }
-        self.init(availableSpace: space, certificateExpiry: expiry)
+        self.init(availableSpace: space, certificateExpiry: expiry, witnessAddress: json["witness_address"]?.string)
     }
 }

@@ -11,7 +11,7 @@ struct RestoreCheck: Sendable {
     var hasRunningPrimary = false
     /// The names of the agents that respond.
     var members: Set<String> = []
-    /// The addresses of nodes whose agent does not respond. Another node's witness role cannot be distinguished from that.
+    /// The addresses of nodes whose agent does not respond. This includes other witnesses.
     var unreachable: [String] = []
 
     /// `force` accepts an election that some nodes do not take part in. It overrides nothing else.
@@ -35,9 +35,10 @@ struct RestoreCheck: Sendable {
                 + "ignore their commits\nHINT: Use a later snapshot. Otherwise stop patroni on all nodes, restore with "
                 + "--force, and start patroni first on the node that was the last primary."
         }
-        if unreachable.isEmpty { return nil }
+        let missing = unreachable.filter { !snapshot.witnessAddresses.contains($0) }
+        if missing.isEmpty { return nil }
         return
-            "no primary is running, and the agent on \(unreachable.listed("and")) is not responding. The snapshot does "
+            "no primary is running, and the agent on \(missing.listed("and")) is not responding. The snapshot does "
             + "not show which node has the latest commits, so an election without that node might lose them\n"
             + "HINT: Start patroni on every database node. If the remaining nodes are witnesses or permanently lost, "
             + "use --force."

@@ -12,6 +12,7 @@ struct SnapshotFile: Sendable {
         var systemIdentifier: String?
         var isUpgradeUnderway = false
         var members: Set<String> = []
+        var witnessAddresses: Set<String> = []
     }
 
     let host: Host
@@ -111,10 +112,12 @@ struct SnapshotFile: Sendable {
             let parts = String(decoding: row["key"].base64Bytes, as: UTF8.self).split(separator: "/").map(String.init)
             return Array(parts.dropLast().suffix(2)) == [scope, "members"] ? parts.last : nil
         }
+        let statuses = try await MaintenanceKeys(admin: admin, url: url).read(.status).values
+        let witnesses = statuses.compactMap { NodeStatus(text: $0)?.witnessAddress }
         let upgrade = try await value(ClusterKey.upgrade)
         return Contents(
             systemIdentifier: try await value(ClusterKey.initialize),
             isUpgradeUnderway: upgrade.map { MajorUpgrade(stored: $0)?.isUnderway ?? true } ?? false,
-            members: Set(members))
+            members: Set(members), witnessAddresses: Set(witnesses))
     }
 }
