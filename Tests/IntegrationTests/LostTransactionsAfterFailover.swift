@@ -20,6 +20,23 @@ extension IntegrationTests {
         }
 
         @Test(.disabled(if: Lab.isOverridden, "Patroni has no such command"))
+        func `a restart of the first primary loses nothing`() async throws {
+            try await TestCluster.with(.embedded, members: [try await Lab.shared.value.ours], options: Self.options) {
+                cluster in
+                let leader = try await cluster.waitForLeader()
+                try await leader.stop()
+                try leader.start()
+                try await eventually("the history has the promotion", within: .seconds(90)) {
+                    try await leader.rest("GET", "/history").body.contains(leader.name) ? true : nil
+                }
+                try await eventually("the restart is recorded") {
+                    let shown = try await leader.control("lost show")
+                    return shown.succeeded && shown.output == "-- nothing was lost\n" ? true : nil
+                }
+            }
+        }
+
+        @Test(.disabled(if: Lab.isOverridden, "Patroni has no such command"))
         func `a large loss is streamed without growing the agent, and missing members make the output incomplete`()
             async throws
         {

@@ -33,6 +33,22 @@ extension LocalDatabase {
         }
     }
 
+    /// Whether the stopped server was the primary of timeline 1. A base backup has a primary's control file too.
+    func isFirstPrimary(_ server: LocalServer) async -> Bool {
+        guard let control = try? await reader.read(by: time.now + .seconds(1)), control.timeline == Timeline(1),
+            control.state == .shutDown || control.state == .inProduction
+        else { return false }
+        return await offPool { !FileReading.exists(server.files.data + "/backup_label") }
+    }
+
+    /// The cluster history names the primary of every timeline except the first. Without this record, a restart of that
+    /// primary could not be told from a failover whose old primary is missing.
+    func recordRestartAsPrimary() async {
+        wasFirstPrimary = false
+        guard let server = try? await server() else { return }
+        await TailKeeper(server: server, logger: log, time: time).recordRestart()
+    }
+
     private func tell(_ tail: LostTail) {
         unwrittenLoss = tail.isWritten ? nil : tail
         guard let loss = tail.loss, !loss.isNothing else {

@@ -56,6 +56,17 @@ struct TailKeeper: Sendable {
         return await write(tail, tail.loss?.isNothing == true ? nil : found, tables)
     }
 
+    /// Records that nothing was lost, if the primary of timeline 1 was itself promoted to the next timeline.
+    func recordRestart() async {
+        let wal = server.files.wal
+        guard let rows = await offPool({ HistoryFile.newest(in: wal)?.history.rows }), let first = rows.first,
+            first.timeline == Timeline(1), rows.last?.switchpoint == first.switchpoint
+        else { return }
+        var tail = LostTail(member: server.name, at: time.wallTime, timeline: first.timeline, fork: first.switchpoint)
+        (tail.end, tail.loss, tail.isReadToEnd) = (first.switchpoint, Loss(), true)
+        _ = await write(tail, nil)
+    }
+
     /// Asks for names again where the leader could not be asked: `names` is this member's own server by now, with the cluster's
     /// catalogue. Also adds the definitions to WAL that an earlier version has kept.
     func nameTables(_ names: ConnectionString) async {

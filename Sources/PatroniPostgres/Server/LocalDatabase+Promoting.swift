@@ -32,6 +32,7 @@ extension LocalDatabase {
         if isPrimary {
             await clearPromotionRequest(by: time.now + .seconds(1))
             if let parameters { await returnToArchive(parameters) }
+            if wasFirstPrimary { Task { await recordRestartAsPrimary() } }
             return
         }
         if hasEndedInPromotion { throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why") }

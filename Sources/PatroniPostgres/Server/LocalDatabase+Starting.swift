@@ -29,6 +29,7 @@ extension LocalDatabase {
             let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
             (parameters, pending) = ServerParameters.raisedForStandby(parameters, controlData: lines)
         }
+        wasFirstPrimary = await isFirstPrimary(server) && recovery != nil
         parameters = await raisedForSlots(parameters, &pending)
         try await launch(server, WantedConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
         pendingRestart = pending

@@ -97,6 +97,8 @@ package actor LocalDatabase: ManagedServer {
     let dataSize: DataSize
     /// What was lost last, where it could not be written down.
     var unwrittenLoss: LostTail?
+    /// The server was the primary of timeline 1 before its last start.
+    var wasFirstPrimary = false
 
     package nonisolated let exits: AsyncStream<Void>
     let news: AsyncStream<Void>.Continuation
