@@ -88,6 +88,10 @@ package struct ChangeDecoder {
             transaction.reasons.append("it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
         }
         if !transaction.isExact { ledger.skip(summary, xid: end.transaction, isPartial: isPartial, recorder.map) }
+        if transaction.isExact {
+            let tables = summary.relations.sorted().compactMap { recorder.map.writer($0, in: summary.database) }
+            transaction.checks = [ReplaySession.beginTransaction] + tables.map(\.definitionCheck)
+        }
         lastCommit = end.time
         changedDatabases.insert(summary.database)
 

@@ -98,7 +98,11 @@ struct ChangeRecorder {
 
     private mutating func add(_ change: RowChange, in file: RelationFile, _ record: WALRecord) throws(SpoolError) {
         let (xid, database) = (record.transaction, file.database)
-        if let id = change.newID, map.needsTuples(of: file) { cache.store(change.new, at: id) }
+        if let id = change.newID, map.needsTuples(of: file) {
+            var tuple = change.new
+            tuple?.xmin = xid
+            cache.store(tuple, at: id)
+        }
         if let catalog = map.catalog(of: file) {
             switch map.interpret(change, in: catalog, of: database, by: xid, isAfterFork: record.start >= fork) {
             case .harmless: break

@@ -11,6 +11,8 @@ struct HeapTuple: Sendable, Hashable {
     var columnsOffset: Int
     /// From the row's 24th byte on: which columns are null, and the columns.
     var body: [UInt8]
+    /// The transaction that wrote this version, if it is known.
+    var xmin: UInt32?
 
     /// What stands before ``body`` in a table.
     private static let fixedSize = 23
@@ -49,5 +51,7 @@ struct HeapTuple: Sendable, Hashable {
         columnsOffset = Int(header.next(UInt8.self))
         guard columnsOffset >= Self.fixedSize, columnsOffset <= length else { return nil }
         body = Array(page[offset + Self.fixedSize..<offset + length])
+        var start = ByteCursor(page, offset..<offset + length)
+        xmin = start.next(UInt32.self)
     }
 }

@@ -100,6 +100,8 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         /// The type of arrays of this type, or zero.
         package var array: UInt32 = 0
         package var labels: [Label] = []
+        /// An enum label was added or renamed after the fork.
+        package var hasNewLabels: Bool?
 
         package init(oid: UInt32, name: String, length: Int, alignment: Int) {
             (self.oid, self.name, self.length, self.alignment) = (oid, name, length, alignment)
@@ -143,5 +145,14 @@ package struct ValueType: Sendable {
     var layout: Layout
 
     var name: String { ReplayText.identifier(definition.name) }
+    /// The enum that the values consist of, if there is one.
+    var enumeration: KeptCatalog.DataType? {
+        switch layout {
+        case .base, .text: nil
+        case .enumeration: definition
+        case .array(let inner), .range(let inner), .multirange(let inner): inner.enumeration
+        }
+    }
+
     var isBuiltIn: Bool { definition.oid < 10000 }
 }

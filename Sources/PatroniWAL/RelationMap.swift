@@ -35,7 +35,8 @@ struct RelationMap {
         for database in catalog.databases {
             let classFile = RelationFile(tablespace: 0, database: database.oid, number: database.classFile)
             for relation in database.relations {
-                writers[Key(database: database.oid, number: relation.oid)] = TableWriter(relation, in: database, format)
+                writers[Key(database: database.oid, number: relation.oid)] = TableWriter(
+                    relation, in: database, format, forkXID: catalog.forkXID ?? 0)
                 files[RelationFile(tablespace: relation.tablespace, database: database.oid, number: relation.file)] =
                     relation.oid
                 guard relation.isUnchanged else { continue }

@@ -6,6 +6,7 @@ enum ReplaySession {
         "client_encoding = 'UTF8'", "standard_conforming_strings = on", "search_path = pg_catalog, pg_temp",
         "session_replication_role = replica", "row_security = off", "DateStyle = ISO", "IntervalStyle = postgres",
         "extra_float_digits = 3", "lc_monetary = 'C'", "xmloption = content", "array_nulls = on",
+        "default_transaction_read_only = off",
     ]
 
     private static let expectRows = """
@@ -28,17 +29,45 @@ enum ReplaySession {
         """,
     ]
 
-    /// `pg_temp.unchanged(xmin)` is false for rows that were written between the fork and `patroni.replay_start`.
-    /// Without that setting it is always true, because the age of transaction 0 is the maximum.
-    private static func unchanged(since xid: UInt32) -> String {
+    /// Frozen rows keep their `xmin`, which can appear to be far in the future after a wraparound. A concurrent transaction
+    /// can have an ID in the near future.
+    private static func beforeFork(_ xid: UInt32) -> String {
         """
-        CREATE OR REPLACE FUNCTION pg_temp.unchanged(xid) RETURNS boolean LANGUAGE sql STABLE AS \
-        $$SELECT age($1) > age('\(xid)'::xid) OR age($1) <= \
-        age(coalesce(nullif(current_setting('patroni.replay_start', true), ''), '0')::xid)$$;
+        CREATE OR REPLACE FUNCTION pg_temp.before_fork(xid) RETURNS boolean LANGUAGE sql STABLE AS \
+        $$SELECT age($1) NOT BETWEEN -10000000 AND age('\(xid)'::xid)$$;
         """
     }
 
+    /// `patroni.replayed` lists the transactions of this replay, as in `,745,746,`. If it is unset, rows are not protected. If
+    /// it is `force`, table definitions are not checked either.
+    private static let guards = [
+        """
+        CREATE OR REPLACE FUNCTION pg_temp.begin_replay() RETURNS void LANGUAGE plpgsql AS \
+        $$DECLARE ids text := current_setting('patroni.replayed', true); BEGIN IF starts_with(ids, ',') THEN \
+        PERFORM set_config('patroni.replayed', ',' || txid_current() % 4294967296 || ids, false); END IF; END$$;
+        """,
+        """
+        CREATE OR REPLACE FUNCTION pg_temp.unchanged(xid) RETURNS boolean LANGUAGE sql STABLE AS \
+        $$SELECT pg_temp.before_fork($1) OR starts_with(current_setting('patroni.replayed', true), ',') IS NOT TRUE \
+        OR strpos(current_setting('patroni.replayed', true), ',' || $1::text || ',') > 0$$;
+        """,
+        """
+        CREATE OR REPLACE FUNCTION pg_temp.expect_table(t regclass, id oid, width int, enums oid[] = '{}', \
+        last_label oid = 0) RETURNS void LANGUAGE plpgsql AS $$BEGIN \
+        IF current_setting('patroni.replayed', true) IS DISTINCT FROM 'force' AND (t::oid <> id \
+        OR EXISTS (SELECT FROM pg_attribute WHERE attrelid = id AND attnum BETWEEN 1 AND width \
+        AND NOT pg_temp.before_fork(xmin)) \
+        OR EXISTS (SELECT FROM pg_enum WHERE enumtypid = ANY (enums) AND oid <= last_label \
+        AND NOT pg_temp.before_fork(xmin)) \
+        OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = id AND tgenabled IN ('A', 'R')) \
+        OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = id AND ev_enabled IN ('A', 'R'))) \
+        THEN RAISE 'conflict: the definition of % was changed after the failover', t; END IF; END$$;
+        """,
+    ]
+
+    static let beginTransaction = "SELECT pg_temp.begin_replay();"
+
     static func setup(forkXID: UInt32) -> [String] {
-        [settings.map { "SET \($0);" }.joined(separator: " "), expectRows, unchanged(since: forkXID)] + storedValue
+        [settings.map { "SET \($0);" }.joined(separator: " "), expectRows, beforeFork(forkXID)] + guards + storedValue
     }
 }

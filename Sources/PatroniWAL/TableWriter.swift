@@ -22,15 +22,27 @@ struct TableWriter {
     private let fields: [Field]
     private let literal: SQLLiteral
     private let format: WALFormat
+    private let forkXID: UInt32
+    private let enums: [KeptCatalog.DataType]
 
-    init(_ relation: KeptCatalog.Relation, in database: KeptCatalog.Database, _ format: WALFormat) {
-        (self.relation, self.format) = (relation, format)
+    init(_ relation: KeptCatalog.Relation, in database: KeptCatalog.Database, _ format: WALFormat, forkXID: UInt32) {
+        (self.relation, self.format, self.forkXID) = (relation, format, forkXID)
         name = ReplayText.identifier(relation.name)
         literal = SQLLiteral(database)
         fields = relation.columns.enumerated().filter { !$1.isDropped }.map { index, column in
             let name = ReplayText.identifier(column.name)
             return Field(index: index, column: column, name: name, type: database.valueType(column.type))
         }
+        enums = fields.compactMap { $0.type?.enumeration }
+    }
+
+    /// Fails if the name refers to another table at the time of the replay, or if a column or enum label has changed.
+    var definitionCheck: String {
+        var arguments = [SQLLiteral.quote(relation.name), "\(relation.oid)", "\(relation.columns.count)"]
+        if let last = enums.flatMap(\.labels).map(\.oid).max() {
+            arguments += ["'{\(enums.map { "\($0.oid)" }.joined(separator: ","))}'", "\(last)"]
+        }
+        return "SELECT pg_temp.expect_table(\(arguments.joined(separator: ", ")));"
     }
 
     /// Whether DDL on other objects, such as types and functions, can change the result of the statements.
@@ -38,7 +50,8 @@ struct TableWriter {
 
     private var tableProblem: Inexactness? {
         if relation.kind != "r" || !relation.isHeap { return .notPlainTable }
-        return !relation.isUnchanged ? .unprovenTable : relation.firesOnReplica ? .replicaTrigger : nil
+        if !relation.isUnchanged || enums.contains(where: { $0.hasNewLabels == true }) { return .unprovenTable }
+        return relation.firesOnReplica ? .replicaTrigger : nil
     }
 
     private var target: String { relation.hasChildren ? "ONLY \(name)" : name }
@@ -145,6 +158,9 @@ struct TableWriter {
         _ change: RowChange, old: [RowValue]?, new: [RowValue]?, _ problem: inout Inexactness?
     ) -> String {
         let unchanged = "pg_temp.unchanged(xmin)"
+        let compared = fields.filter { !$0.column.isGenerated }
+        // An earlier run of the script can have written such a version. It is then recognized by its values.
+        let mightBeLost = change.old?.xmin.map { !RunningTransactions.isBefore($0, forkXID) } ?? true
         if let key = keyValues(change, old: old, new: new) {
             let tests = fields.filter(\.column.isKey).map { field in
                 // Only built-in operators are on the search path.
@@ -154,18 +170,22 @@ struct TableWriter {
                 guard field.type?.isBuiltIn == true else { return sameText([field], key, &problem) }
                 return "\(field.name) = \(expression(field, in: key, &problem))"
             }
-            return (tests + [unchanged]).joined(separator: " AND ")
+            var unreadable: Inexactness?
+            let sameValues = mightBeLost ? old.map { sameText(compared, $0, &unreadable) } : nil
+            guard let sameValues, unreadable == nil, sameValues.utf8.count <= 8192 else {
+                return (tests + [unchanged]).joined(separator: " AND ")
+            }
+            return tests.joined(separator: " AND ") + "\tAND (\(unchanged) OR \(sameValues))"
         }
         guard let old else {
             problem = problem ?? .oldRowMissing
             return "<not available>"
         }
-        let compared = fields.filter { !$0.column.isGenerated }
         if compared.contains(where: { if case .external = old[$0.index] { true } else { false } }) {
             problem = problem ?? .oldRowMissing
         }
-        let test = sameText(compared, old, &problem)
-        return "ctid = (SELECT ctid FROM ONLY \(name) WHERE \(test) AND \(unchanged) LIMIT 1)"
+        let test = sameText(compared, old, &problem) + (mightBeLost ? "" : " AND \(unchanged)")
+        return "ctid = (SELECT ctid FROM ONLY \(name) WHERE \(test) LIMIT 1)"
     }
 
     /// Compares output text, because `=` is missing for some types and equates different values for others (1.0 and 1.00).

@@ -143,6 +143,39 @@ import Testing
         }
     }
 
+    @Test func `a resumed replay recognizes its own rows, but not newer rows or definitions`() async throws {
+        try await LostReplay.lose(["wal_level": "logical"]) { old in
+            try await old.run([
+                """
+                CREATE TYPE state AS ENUM ('open', 'paid'); CREATE FUNCTION helper() RETURNS bool LANGUAGE sql AS 'SELECT true';
+                CREATE FUNCTION valid() RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN helper(); END';
+                CREATE TABLE t (id int PRIMARY KEY, n int CHECK (valid()), s state); INSERT INTO t VALUES (1, 100), (2, 100)
+                """
+            ])
+        } lost: { old in
+            try await old.run([
+                "UPDATE t SET n = 101 WHERE id = 1", "UPDATE t SET n = 102 WHERE id = 1",
+                "UPDATE t SET n = 101 WHERE id = 2",
+            ])
+        } check: { replay in
+            let parts = replay.script.split(separator: "\n-- transaction")
+            try #require(parts.count == 4)
+            func run(_ part: Int, _ options: [String] = []) async throws -> String {
+                let script = String(parts[0]) + "\n-- transaction" + parts[part]
+                return try await replay.run(script, options: ["-v", "search_path=public"] + options) ?? "replayed"
+            }
+            var results = [try await run(1), try await run(2)]
+            try await replay.new.value("UPDATE t SET n = 5100 WHERE id = 2")
+            results.append(try await run(3))
+            try await replay.new.value("ALTER TYPE state RENAME VALUE 'open' TO 'closed'")
+            results += [try await run(3), try await run(3, ["-v", "force=on"])]
+            let expected = [
+                "replayed", "replayed", "expected 1 rows", "definition of public.t was changed", "replayed",
+            ]
+            for (result, text) in zip(results, expected) { #expect(result.contains(text)) }
+        }
+    }
+
     @Test func `damaged files and files of earlier versions are reported as incomplete`() async throws {
         try await LostReplay.lose(["wal_level": "logical"]) { old in
             try await old.run(["CREATE TABLE t (id int, v text)"])

@@ -41,10 +41,11 @@ struct LostReplay {
     }
 
     /// Runs the script on the new primary. Returns psql's messages if it fails.
-    func run() async throws -> String? {
+    func run(_ script: String? = nil, options: [String] = []) async throws -> String? {
         let arguments = ["-Xq", "-h", new.directory, "-p", "\(new.endpoint.port)", "-U", "admin", "-d", "postgres"]
         let result = try await new.programs.run(
-            InstalledServer.folder + "/psql", arguments + ["-o", "/dev/null", "-f", "-"], input: script, by: soon(300))
+            InstalledServer.folder + "/psql", arguments + options + ["-o", "/dev/null", "-f", "-"],
+            input: script ?? self.script, by: soon(300))
         return result.ending == .exited(0) ? nil : result.errorOutput
     }
 

@@ -7,6 +7,8 @@ package struct LostTransaction: Sendable, Hashable {
     package var database = ""
     /// Why the statements must not be executed. Empty if they are exact.
     package var reasons: [String] = []
+    /// Statements that must run first, in the same transaction. They fail if a table definition has changed.
+    package var checks: [String] = []
     /// One statement or comment each.
     package var statements: [String] = []
 
@@ -19,6 +21,7 @@ package struct LostTransaction: Sendable, Hashable {
         [
             "transaction": .int(Int64(number)), "committed": .string(at.iso8601()), "database": .string(database),
             "exact": .bool(isExact), "reasons": .array(reasons.map(JSON.string)),
+            "checks": .array(checks.map(JSON.string)),
         ]
     }
 
@@ -40,6 +43,7 @@ package struct LostTransaction: Sendable, Hashable {
         database = (json["database"] ?? items.first?["database"])?.string ?? ""
         statements = items.compactMap { $0["sql"]?.string }
         reasons = json["reasons"]?.array?.compactMap(\.string) ?? []
+        checks = json["checks"]?.array?.compactMap(\.string) ?? []
         if json["exact"] != true, reasons.isEmpty {
             reasons = ["the member runs an earlier version, which does not verify its statements"]
         }
@@ -91,8 +95,9 @@ package struct LostChangesCollector {
             guard var transaction = current.take() else { return }
             transaction.statements =
                 transaction.isExact
-                ? setup + transaction.statements
+                ? setup + transaction.checks + transaction.statements
                 : (transaction.reasons + transaction.statements).map { "-- " + $0.escapedForDisplay }
+            transaction.checks = []
             changes.transactions.append(transaction)
         case .gap(let reason): problems.append(reason)
         case .progress: break

@@ -25,10 +25,23 @@ package struct ReplayScript: LossRenderer {
         \set ON_ERROR_STOP on
         \set ON_ERROR_ROLLBACK off
         \set AUTOCOMMIT on
-        \if :{?replay_start}
+        \if :{?force}
         \else
-        SELECT pg_catalog.txid_current() % 4294967296 AS replay_start \gset
-        \warn 'To resume this replay after an error, run psql with -v replay_start=':replay_start
+        \set force off
+        \endif
+        \if :force
+        \set replayed force
+        \else
+        \set replayed ','
+        \endif
+
+        """#
+
+    /// Follows the setup of each connection. The IDs of the replayed transactions are carried over in a psql variable.
+    private static let sessionOptions = #"""
+        SET patroni.replayed = :'replayed';
+        \if :{?search_path}
+        SET search_path = pg_catalog, :search_path, pg_temp;
         \endif
 
         """#
@@ -70,15 +83,15 @@ package struct ReplayScript: LossRenderer {
             return "\n" + Self.comment(title + place)
                 + transaction.reasons.map { Self.comment("NOT EXACT: \($0)") }.joined()
         }
-        var text = hasPreamble ? "" : Self.preamble
-        hasPreamble = true
+        var text = ""
         // String comparison would equate names that differ only in their Unicode normalization.
         if database?.utf8.elementsEqual(transaction.database.utf8) != true {
-            database = transaction.database
+            text = hasPreamble ? "\nSELECT current_setting('patroni.replayed') AS replayed \\gset" : Self.preamble
+            (database, hasPreamble) = (transaction.database, true)
             let lines = [ReplayText.connectCommand(transaction.database)] + setup
-            text += "\n" + lines.map { $0 + "\n" }.joined() + "SET patroni.replay_start = :'replay_start';\n"
+            text += "\n" + lines.map { $0 + "\n" }.joined() + Self.sessionOptions
         }
-        return text + "\n" + Self.comment(title) + "BEGIN;\n"
+        return text + "\n" + Self.comment(title) + "BEGIN;\n" + transaction.checks.map { $0 + "\n" }.joined()
     }
 
     private mutating func abandonTransaction() -> String {

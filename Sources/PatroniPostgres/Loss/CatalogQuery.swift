@@ -22,7 +22,8 @@ struct CatalogQuery {
                 KeptCatalog.Relation.self, Self.relations,
                 [Self.list(files.map(\.tablespace)), Self.list(files.map(\.number)), forkXID.map(String.init)]),
             let types = try await decode(
-                KeptCatalog.DataType.self, Self.types, [Self.list(Set(relations.flatMap(\.columns).map(\.type)))])
+                KeptCatalog.DataType.self, Self.types,
+                [Self.list(Set(relations.flatMap(\.columns).map(\.type))), forkXID.map(String.init)])
         else { return nil }
         (database.name, database.relations, database.types) = (name, relations, types)
         if database.characters != nil { database.characters = try await characters(of: database.encoding) }
@@ -64,8 +65,8 @@ struct CatalogQuery {
     }
 
     /// Frozen rows keep their `xmin`, which can appear to be in the future after a wraparound.
-    private static func isBeforeFork(_ alias: String) -> String {
-        "coalesce(age(\(alias).xmin) NOT BETWEEN 1 AND age($3::xid), false)"
+    private static func isBeforeFork(_ alias: String, forkXID: String = "$3") -> String {
+        "coalesce(age(\(alias).xmin) NOT BETWEEN 1 AND age(\(forkXID)::xid), false)"
     }
 
     private static func root(_ oid: String) -> String { "coalesce(pg_partition_root(\(oid))::oid, \(oid))" }
@@ -130,7 +131,8 @@ struct CatalogQuery {
           WHEN t.typoutput = 'array_out'::regproc AND t.typdelim = ',' THEN 'array'
           WHEN (SELECT array_agg(prosrc ORDER BY prosrc) FROM pg_proc WHERE oid IN (t.typinput, t.typoutput)
            AND prolang = 12) = '{textin,textout}' THEN 'text' ELSE 'base' END AS kind,
-         ARRAY(SELECT json_build_object('oid', oid::int8, 'text', enumlabel) FROM pg_enum WHERE enumtypid = t.oid) AS labels
+         ARRAY(SELECT json_build_object('oid', oid::int8, 'text', enumlabel) FROM pg_enum WHERE enumtypid = t.oid) AS labels,
+         EXISTS (SELECT FROM pg_enum e WHERE enumtypid = t.oid AND NOT \(isBeforeFork("e", forkXID: "$2"))) AS "hasNewLabels"
         FROM used JOIN pg_type t USING (oid)
         """
 }
