@@ -20,7 +20,9 @@ package struct CatalogueEntry: Sendable, Hashable {
     /// - Parameter cache: Earlier rows of `pg_class`. An update record omits the unchanged beginning of the row.
     static func all(in record: WALRecord, _ format: WALFormat, cache: inout TupleCache) -> [CatalogueEntry] {
         guard let parts = record.parts(format) else { return [] }
-        for block in parts.blocks where block.image != nil { cache.store(image: record.page(block), of: block) }
+        for block in parts.blocks where block.image != nil && block.fork == 0 {
+            cache.store(image: record.page(block), of: block)
+        }
         return (RowChange.all(in: record, parts, cache: cache) ?? []).compactMap { change in
             guard let id = change.newID else { return nil }
             cache.store(change.new, at: id)

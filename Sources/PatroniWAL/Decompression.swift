@@ -41,7 +41,9 @@ enum Decompression {
             return nil
         }
         while let token = input.popFirst() {
-            guard let literal = length(token >> 4), literal <= input.count else { return nil }
+            guard let literal = length(token >> 4), literal <= min(input.count, size - output.count) else {
+                return nil
+            }
             output += input.prefix(literal)
             input = input.dropFirst(literal)
             // The last item is bytes alone.

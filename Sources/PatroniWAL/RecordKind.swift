@@ -46,12 +46,18 @@ enum RecordKind {
         case (Manager.sequence, 0x00): self = .sequence
         case (Manager.generic, _): self = .generic
         case (Manager.logicalMessage, _):
-            var cursor = ByteCursor(record.bytes, record.parts(format)?.main ?? 0..<0)
-            cursor.skip(4)
-            self = cursor.next(UInt8.self) == 0 && !cursor.isShort ? .irrelevant : .logicalMessage
+            self = Self.isApplicationMessage(record, format) ? .logicalMessage : .irrelevant
         // CLOG, MultiXact, Standby, the built-in index methods, CommitTs and ReplicationOrigin.
         case (3, _), (6, _), (Manager.standby, _), (11...14, _), (16...19, _): self = .irrelevant
         default: self = .unknown
         }
+    }
+
+    /// False for a message outside a transaction, and for the empty message with which the agent tests writes.
+    private static func isApplicationMessage(_ record: WALRecord, _ format: WALFormat) -> Bool {
+        guard let main = record.parts(format)?.main, main.count >= 24 else { return true }
+        let message = record.bytes[main]
+        let isProbe = message.dropFirst(24).elementsEqual("patroni\0".utf8)
+        return message[main.lowerBound + 4] != 0 && !isProbe
     }
 }

@@ -29,9 +29,14 @@ struct RowChange {
 
     /// Returns nil if the record is malformed. `cache` must already contain the record's page images.
     static func all(in record: WALRecord, _ parts: WALRecord.Parts, cache: TupleCache) -> [RowChange]? {
-        guard let block = parts.blocks.first else { return nil }
+        // Block 1 of an update is the page of the old row, if that is another one. Some versions add visibility map pages.
+        let pages = parts.blocks.filter { $0.fork == 0 }
+        let isUpdate = record.manager == WALRecord.Manager.heap && [0x20, 0x40].contains(record.info & 0x70)
+        guard let block = pages.first, let oldBlock = pages.last, oldBlock.relation == block.relation,
+            pages.map(\.id) == [0] || isUpdate && pages.map(\.id) == [0, 1]
+        else { return nil }
         var parser = Parser(
-            record: record, block: block, oldBlock: parts.blocks.dropFirst().first ?? block, cache: cache,
+            record: record, block: block, oldBlock: oldBlock, cache: cache,
             main: ByteCursor(record.bytes, parts.main), data: ByteCursor(record.bytes, block.data))
         let changes: [RowChange]
         switch (record.manager, record.info & 0x70) {

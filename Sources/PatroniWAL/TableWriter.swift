@@ -72,7 +72,8 @@ struct TableWriter {
             let condition = condition(change, old: old, new: nil, &problem)
             text = guarded("DELETE FROM \(target) WHERE \(condition)", isExact: problem == nil)
         }
-        return ChangeText(text: text, problem: problem)
+        let hasNewColumns = change.new?.columnCount ?? 0 > relation.columns.count
+        return ChangeText(text: hasNewColumns ? text + " <added columns not available>" : text, problem: problem)
     }
 
     /// Fails if the table has rows that were written after the failover. PostgreSQL truncates a referenced table only together

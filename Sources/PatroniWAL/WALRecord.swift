@@ -67,6 +67,8 @@ package struct WALRecord {
 
     /// A page that the record changes.
     struct Block {
+        /// The record type defines what the block with each ID is. IDs can be skipped.
+        var id: UInt8 = 0
         var relation: RelationFile
         /// Zero is the main fork.
         var fork: UInt8
@@ -115,7 +117,8 @@ package struct WALRecord {
             case 253: cursor.skip(2)
             case 252: cursor.skip(4)
             case 0...32:
-                let (block, size) = Self.block(&cursor, format, parts.blocks.last)
+                var (block, size) = Self.block(&cursor, format, parts.blocks.last)
+                block.id = number
                 parts.blocks.append(block)
                 sizes.append(size)
                 total += size.image + size.data

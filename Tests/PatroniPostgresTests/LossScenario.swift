@@ -179,6 +179,8 @@ struct LossScenario {
         return scripts
     }
 
+    mutating func vacuum() -> String { "VACUUM \(pick(tables).name)" }
+
     /// A statement inside a transaction block. It can fail, for example on a constraint or a lock.
     mutating func statement(isLost: Bool) -> String {
         let table = pick(tables)

@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniWAL
 
 @Suite(.fewAtATime) struct LostChangesTests {
     /// Each list of changes must be replayed exactly.
@@ -84,12 +85,32 @@ import Testing
                 BEGIN; INSERT INTO emptied VALUES (2); TRUNCATE emptied; INSERT INTO emptied VALUES (3); TRUNCATE emptied;
                 INSERT INTO emptied VALUES (4); SAVEPOINT s; TRUNCATE emptied; ROLLBACK TO s; COMMIT
                 """,
-                "INSERT INTO emptied VALUES (5, 'later')",
+                "INSERT INTO emptied VALUES (5, 'later')", "SELECT pg_logical_emit_message(true, 'patroni', '')",
             ]
         ) { replay in
             let second = try await replay.run()
             #expect(second?.contains("conflict: expected 1 rows, found 0") == true)
         }
+    }
+
+    /// Recent minor versions add the visibility map page to the record that first changes an all-visible page.
+    @Test(arguments: ["logical", "replica"] as [JSON])
+    func `changes of vacuumed pages affect the right rows`(_ level: JSON) async throws {
+        try await expectExactReplay(
+            level,
+            replicated: [
+                """
+                CREATE TABLE t (id int PRIMARY KEY, n int) WITH (fillfactor = 50); CREATE TABLE u (LIKE t) WITH (fillfactor = 50);
+                INSERT INTO t SELECT g, g FROM generate_series(1, 600) g; INSERT INTO u TABLE t
+                """
+            ],
+            lost: ["t", "u"].flatMap { table in
+                [
+                    "VACUUM \(table)", "UPDATE \(table) SET n = 0 WHERE id IN (2, 300)",
+                    "DELETE FROM \(table) WHERE id = 400",
+                    "INSERT INTO \(table) VALUES (601, 1)",
+                ]
+            })
     }
 
     @Test func `inexact transactions and their dependents are comments that no value can end`() async throws {
@@ -170,10 +191,14 @@ import Testing
             try await replay.new.value("ALTER TYPE state RENAME VALUE 'open' TO 'closed'")
             results += [try await run(3), try await run(3, ["-v", "force=on"])]
             let expected = [
-                "replayed", "replayed", "expected 1 rows", "definition of public.t was changed", "replayed",
+                "replayed", "replayed", "expected 1 rows", "definition of t was changed", "replayed",
             ]
             for (result, text) in zip(results, expected) { #expect(result.contains(text)) }
         }
+    }
+
+    @Test func `an LZ4 block that is longer than its declared size is rejected`() {
+        #expect(Decompression.lz4([0x20, 1, 2, 1, 0][...], size: 1) == nil)
     }
 
     @Test func `damaged files and files of earlier versions are reported as incomplete`() async throws {

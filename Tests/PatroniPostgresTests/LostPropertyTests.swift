@@ -35,7 +35,10 @@ import Testing
         mutating func step(isLost: Bool) async throws {
             let index = scenario.number(0...1)
             let connection = sessions[index].connection
-            if sessions[index].savepoints == nil { try await connection.execute("BEGIN", by: soon()) }
+            if sessions[index].savepoints == nil {
+                if scenario.chance(20) { _ = try? await connection.execute(scenario.vacuum(), by: soon()) }
+                try await connection.execute("BEGIN", by: soon())
+            }
             var savepoints = sessions[index].savepoints ?? 0
             if scenario.chance(60) {
                 try await connection.execute("SAVEPOINT s", by: soon())

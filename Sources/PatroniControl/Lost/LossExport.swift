@@ -44,7 +44,7 @@ struct LossExport {
         if let failure { write(render(.gap(failure), &state)) }
         let isWhole = state.gaps.isEmpty
         if state.inexact > 0 {
-            write(render(.gap("\(state.inexact) of \(state.total) transactions are shown only as comments"), &state))
+            write(render(.gap("transactions that are shown only as comments: \(state.inexact)"), &state))
         }
         write(renderer.endTail())
         gaps += state.gaps.map { "\(tail.member), timeline \(tail.timeline): \($0)" }

@@ -60,6 +60,9 @@ struct LostShowCommand: ControlCommand {
             for complaint in report.complaints { session.terminal.complain(complaint.escapedForDisplay) }
             throw .failed("no member could be asked")
         }
+        if let timeline, report.tails.isEmpty, !report.history.contains(where: { $0.timeline.rawValue == timeline }) {
+            throw .failed("timeline \(timeline) has not ended; \"patronictl lost\" shows the timelines with losses")
+        }
         let (isScript, isYAML) = (format == .pretty || format == .tsv, format == .yaml || format == .yml)
         var json = ""
         var export = LossExport(session, renderer: isScript ? ReplayScript() : LossJSON(), gaps: report.gaps) { text in
@@ -100,8 +103,12 @@ extension ControlSession {
         var report = LostReport(
             history: view.cluster.history?.rows ?? [], expectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
             member: member, timeline: timeline)
+        if view.leaderName == nil { report.add(.complaint("The cluster has no leader, so a failover can follow.")) }
         var sources: [LossSource] = []
         for member in members {
+            if member.role == .primary, member.name != view.leaderName {
+                report.add(.complaint("\(member.name) is running as a primary without the leader lock"))
+            }
             do throws(HTTPFailure) {
                 let answer = try await send(.get, "lost", to: member, within: .seconds(30))
                 let page = answer.json

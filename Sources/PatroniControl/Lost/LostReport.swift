@@ -91,7 +91,15 @@ struct LostReport {
             let reason = tail.problems.first ?? "an earlier version wrote this record and did not verify it"
             return "The WAL of \(tail.member) from \(tail.fork) on was not read to its end: \(reason)."
         }
-        return unread + history.indices.compactMap(unexplainedFailover) + complaints
+        return unread + trimmedHistory + history.indices.compactMap(unexplainedFailover) + complaints
+    }
+
+    /// `max_timelines_history` can remove failovers that are recent enough to be expected.
+    private var trimmedHistory: [String] {
+        guard timeline == nil, member == nil, let first = history.first, first.timeline > Timeline(1),
+            let time = first.time.flatMap({ JSON.string($0).wallTime }), time >= expectedSince
+        else { return [] }
+        return ["The history in the DCS begins with timeline \(first.timeline), so earlier failovers were not checked."]
     }
 
     /// Only the primary of a timeline knows where it really ended.
