@@ -119,18 +119,18 @@ import Testing
             try await own.call(pg2.url, "kv/put", put)
         }
         let recovery = QuorumRecovery(host: pg2.host, machine: pg2.record, admin: own)
-        try await recovery.requestPromotion(try await recovery.inspect())
+        try await recovery.requestPromotion(try await recovery.inspect(voters: 2))
         _ = try await admin.survey()
 
         pg1.stopEtcd()
-        let state = try await recovery.inspect()
+        let state = try await recovery.inspect(voters: 2)
         #expect(state.risk == .wasSynchronousStandby)
         #expect(state.cluster?.failover?.candidate == MemberName("pg2") && state.cluster?.failsafe == nil)
         #expect(await !membership(pg2).isRemoved(), "an unreachable cluster proves nothing")
 
         pg2.stopEtcd()
         try pg2.startEtcd()
-        #expect(try await recovery.inspect().risk == .wasOffline)
+        #expect(try await recovery.inspect(voters: 2).risk == .wasOffline)
     }
 
     static let risks: [(String?, String, Int, SurvivorRisk)] = [
@@ -147,12 +147,13 @@ import Testing
         cluster.sync = SyncState(
             leader: MemberName(leader ?? "pg1"), quorum: quorum,
             standbys: standbys.split(separator: ",").map { MemberName(String($0)) })
-        func assess() -> SurvivorRisk {
-            SurvivorRisk(name: MemberName("pg2"), cluster: cluster, settings: settings)
+        func assess(voters: Int = 2) -> SurvivorRisk {
+            SurvivorRisk(name: MemberName("pg2"), cluster: cluster, settings: settings, voters: voters)
         }
         #expect(assess().requiresConsent == (risk != .wasLeader), "without synchronous_mode, /sync guarantees nothing")
         settings.synchronousMode = .on
         #expect(assess() == risk)
+        #expect(assess(voters: 3).requiresConsent == (risk != .wasLeader), "two other voters can drop a standby")
     }
 
     @Test func `a join that cannot succeed names the cause and is not retried`() async throws {

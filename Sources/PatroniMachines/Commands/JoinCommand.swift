@@ -82,8 +82,8 @@ struct JoinCommand: MachineCommand {
         // Names that differ only in case or punctuation would share a replication slot.
         if let twin = invitation.names.first(where: { MemberName($0).slotName == MemberName(new.name).slotName }) {
             throw MachineFailure(
-                "\(new.scope) has a member \(twin): choose another --name. The key of a machine that has just died "
-                    + "ends within the cluster's ttl")
+                "\(new.scope) has a member \(twin)\nHINT: Choose another --name. If that node has just failed or left, "
+                    + "repeat this command when its key has expired, after at most the cluster's ttl.")
         }
         let inspection = Inspection(host: host)
         var plan = SetupPlan()

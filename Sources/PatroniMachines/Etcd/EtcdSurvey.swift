@@ -103,9 +103,11 @@ struct EtcdSurvey: Sendable, Equatable {
                 + "ends the cluster, and keeps PostgreSQL's data"
         }
         guard hasMajority else {
-            return "etcd has no majority, so its members can't change: it misses \(silent.listed("and")). Bring them "
-                + "back; if they are gone for good, patroni remove --force with their names, on the machine that "
-                + "remains, goes on with that one alone"
+            let unreachable = voters.filter { $0.status == nil }.map(\.label)
+            return "could not change etcd membership: etcd has no majority"
+                + (unreachable.isEmpty ? "" : " without \(unreachable.listed("and"))")
+                + "\nHINT: Restore these nodes. If they are permanently lost, run \"patroni remove --force\" with their "
+                + "names on the surviving database node."
         }
         let well = rest.count(where: \.isWell)
         if well > rest.count / 2 { return nil }

@@ -43,6 +43,7 @@ struct Departure {
             if let advice = EtcdSurvey.advice(voters: rest.voters.count) { host.say(advice) }
         }
         let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string
+            .flatMap { OwnedFile.isEmpty($0) ? nil : $0 }
         if let unfinished = machine.plan?.postgres("data_dir"), machine.role == .founder, machine.plan?.adopts == false
         {
             try await host.asPostgres.run(["rm", "-rf", "--", unfinished + ".unfinished"])

@@ -21,7 +21,7 @@ struct QuorumRecovery: Sendable {
     private var name: MemberName { MemberName(machine.name) }
     private var url: String { host.layout.clientURL(machine.address) }
 
-    func inspect() async throws(MachineFailure) -> State {
+    func inspect(voters: Int) async throws(MachineFailure) -> State {
         guard FileReading.exists(host.layout.memberFile) else {
             throw MachineFailure(
                 "cannot continue with this node alone: it has no database\n"
@@ -34,7 +34,7 @@ struct QuorumRecovery: Sendable {
         if let dynamic = cluster?.configuration?.values {
             configuration = (try? EffectiveConfiguration(local: local, dynamic: dynamic)) ?? configuration
         }
-        let risk = SurvivorRisk(name: name, cluster: cluster, settings: configuration.cluster)
+        let risk = SurvivorRisk(name: name, cluster: cluster, settings: configuration.cluster, voters: voters)
         return State(cluster: cluster, configuration: configuration, risk: risk)
     }
 

@@ -65,7 +65,7 @@ struct Removal: Sendable {
     func continueAlone(_ survey: EtcdSurvey?, acceptsDataLoss: Bool, skipsPrompt: Bool) async throws(MachineFailure) {
         try await checkAlone(survey)
         let recovery = QuorumRecovery(host: host, machine: machine, admin: admin)
-        var state = try await recovery.inspect()
+        var state = try await recovery.inspect(voters: survey?.voters.count ?? .max)
         host.say(
             "etcd will continue with \(machine.name) as its only member, and the cluster with the data of that node.\n"
                 + "WARNING: \(state.risk.warning(for: machine.name))\n"
@@ -80,7 +80,7 @@ struct Removal: Sendable {
         for name in names { try await admin.note(name, hasDeparted: true, layout.clientURL(machine.address)) }
         host.say("etcd is running with \(machine.name) as its only member")
         await warnOfEarlierReleases(names, etcd: layout.clientURL(machine.address))
-        state = try await recovery.inspect()
+        state = try await recovery.inspect(voters: 1)
         if let obstacle = recovery.promotionObstacle(state) {
             return host.say("WARNING: \(machine.name) is not promoted because \(obstacle), then repeat this command.")
         }

@@ -6,13 +6,16 @@ import PatroniCore
 /// no case proves that nothing is lost.
 enum SurvivorRisk: Sendable, Equatable {
     case wasLeader
+    /// The other nodes had no quorum of their own, so the primary could not stop waiting for this standby.
     case wasSynchronousStandby
+    /// With a quorum of their own, the other nodes drop an unreachable standby from `/sync` and continue to commit.
+    case mightHaveBeenDropped
     case wasAsynchronousReplica
     /// The local etcd has not been part of a quorum since it started, so the other nodes might have continued for any length of time.
     case wasOffline
 
     /// `cluster`: the survivor's copy of the cluster's keys, or nil if its etcd has not had a leader since it started.
-    init(name: MemberName, cluster: Cluster?, settings: ClusterSettings) {
+    init(name: MemberName, cluster: Cluster?, settings: ClusterSettings, voters: Int) {
         guard let cluster else {
             self = .wasOffline
             return
@@ -21,7 +24,7 @@ enum SurvivorRisk: Sendable, Equatable {
         if cluster.leaderName ?? (settings.isSynchronous ? sync.leader : nil) == name {
             self = .wasLeader
         } else if settings.isSynchronous, sync.hasStandby(name), sync.quorum == 0 {
-            self = .wasSynchronousStandby
+            self = voters > 2 ? .mightHaveBeenDropped : .wasSynchronousStandby
         } else {
             self = .wasAsynchronousReplica
         }
@@ -34,7 +37,8 @@ enum SurvivorRisk: Sendable, Equatable {
             "If the other nodes kept running without \(name), as in a network partition, their later commits are lost."
         return switch self {
         case .wasLeader: "\(name) was the leader when it lost quorum. \(partition)"
-        case .wasSynchronousStandby: "\(name) was a synchronous standby when it lost quorum. \(partition)"
+        case .wasSynchronousStandby, .mightHaveBeenDropped:
+            "\(name) was a synchronous standby when it lost quorum. \(partition)"
         case .wasAsynchronousReplica:
             "\(name) was not required to confirm every commit. All commits that it has not received are lost."
         case .wasOffline:
