@@ -78,7 +78,8 @@ struct AgentAccess: Sendable {
         let method = rules.contains { $0.contains("md5") } ? "md5" : "scram-sha-256"
         let rule =
             addresses == nil
-            ? "local all \(user) \(hasPassword ? method : "peer")" : "host all \(user) samehost \(method)"
+            ? "local all \(user) \(hasPassword && systemUser != user ? method : "peer")"
+            : "host all \(user) samehost \(method)"
         return "add \"\(rule)\" at the top of postgresql.pg_hba "
             + (isLocal
                 ? "in the local configuration file, and run \"systemctl reload patroni\""

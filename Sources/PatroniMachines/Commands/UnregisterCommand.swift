@@ -37,7 +37,10 @@ struct UnregisterCommand: MachineCommand {
                     + "postgresql.config_dir to the copy, and restart patroni.")
         }
         let clusters = try await registry.unregister(postgres.dataDirectory)
-        if clusters.isEmpty { host.say("\"\(postgres.dataDirectory)\" is not registered as a Debian cluster.") }
+        let isPackageUpgrade = EnvironmentVariables.value("DPKG_MAINTSCRIPT_NAME") != nil
+        if clusters.isEmpty, !isPackageUpgrade {
+            host.say("\"\(postgres.dataDirectory)\" is not registered as a Debian cluster.")
+        }
         let configured = Parameters(postgres.parameters)
         let missing = clusters.flatMap(\.customParameters).filter { configured[$0] == nil }
         guard !missing.isEmpty else { return }
