@@ -74,6 +74,11 @@ import Testing
             #expect(tree["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?["app.key_file"] == "")
             #expect(try found.verify(against: tree).contains { $0.hasPrefix("raise wal_log_hints") })
 
+            let adoption = Adoption(draft: ["postgresql": ["data_dir": .string(root + "/data")]])
+            #expect(try await !adoption.hasUnloggedRelations(postgres))
+            _ = try await psql("CREATE UNLOGGED TABLE cache (n int)")
+            #expect(try await adoption.hasUnloggedRelations(postgres))
+
             var incomplete = found.facts["values"]?.object ?? [:]
             incomplete["app.tenant"] = .none
             let refusal = await complaint { _ = try found.verify(against: configuration(.object(incomplete))) }
@@ -85,6 +90,11 @@ import Testing
         }
         try await control("stop", "-m", "immediate")
         #expect(result == "")
+    }
+
+    @Test func `a server with minimal WAL is refused`() async {
+        let found = AdoptedSettings(facts: ["values": ["wal_level": "minimal"]])
+        #expect(await complaint { _ = try found.verify(against: configuration([:])) }.contains("wal_level"))
     }
 
     @Test func `synchronous replication is not dropped silently`() async throws {

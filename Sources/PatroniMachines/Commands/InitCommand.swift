@@ -23,6 +23,9 @@ struct InitCommand: MachineCommand {
     @Flag(help: "Make the PostgreSQL server that runs here the first member; it is restarted once.")
     var adopt = false
 
+    @Flag(help: "With --adopt, continue although unlogged tables and sequences are reset.")
+    var acceptDataLoss = false
+
     @Flag(help: "Commits wait for a standby once there is one: a failover loses none, and takes seconds.")
     var synchronous = false
 
@@ -148,6 +151,11 @@ struct InitCommand: MachineCommand {
             let debian = try await ResidentServer.debian(on: port, host)
             plan.resident = debian?.isRunning == true ? debian : .other(in: found.dataDirectory)
             try plan.resident?.requireEmptyEnvironment()
+            if !acceptDataLoss, try await found.hasUnloggedRelations(host.asPostgres) {
+                throw MachineFailure(
+                    "cannot adopt the server: its unlogged tables and sequences would be reset, as in every failover\n"
+                        + "HINT: Convert them with ALTER ... SET LOGGED, or add --accept-data-loss.")
+            }
             plan.supersededFiles = found.supersededFiles
         }
         database.programs = try await inspection.programs(version: nil, given: adoption?.programs ?? options.binDir)

@@ -46,6 +46,12 @@ struct AdoptedSettings: Sendable {
         let shared = dynamic?["postgresql"]?["parameters"]?.object ?? [:]
         let new = Parameters(shared).merging(Parameters(settings["postgresql"]?["parameters"]?.object ?? [:]))
         let old = Parameters(facts["values"]?.object ?? [:])
+        // The agent starts a stopped server as a standby, which cannot replay WAL of that level.
+        guard old["wal_level"] != "minimal" else {
+            throw MachineFailure(
+                "cannot adopt the server: wal_level is \"minimal\"\nHINT: Set it to \"replica\", and restart PostgreSQL."
+            )
+        }
         var changes: [String] = []
         for (name, value) in old.sorted where !Self.managed.contains(name.lowercased()) {
             // A byte that is not valid UTF-8 was replaced when the value was read.

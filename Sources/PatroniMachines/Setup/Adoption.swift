@@ -58,6 +58,13 @@ struct Adoption: Sendable {
         return files
     }
 
+    /// The agent starts the server as a standby and promotes it, which resets unlogged relations. Each has an init fork.
+    func hasUnloggedRelations(_ tools: Tools) async throws(MachineFailure) -> Bool {
+        let directories = ["base", "pg_tblspc"].map { FilePath(dataDirectory).appending($0).string }
+        let search = ["-ignore_readdir_race", "-name", "*_init", "-print", "-quit"]
+        return try await !tools.run(["find", "-L"] + directories + search).isEmpty
+    }
+
     var dataDirectory: String { draft["postgresql"]?["data_dir"]?.string ?? "" }
     var programs: String { draft["postgresql"]?["bin_dir"]?.string ?? "" }
 

@@ -69,7 +69,7 @@ struct Removal: Sendable {
         host.say(
             "etcd will continue with \(machine.name) as its only member, and the cluster with the data of that node.\n"
                 + "WARNING: \(state.risk.warning(for: machine.name))\n"
-                + "WARNING: Make sure that the other nodes are shut down. Otherwise they can cause split-brain.")
+                + "WARNING: Make sure that the other nodes are shut down and stay off, or they can cause split-brain.")
         guard acceptsDataLoss || !state.risk.requiresConsent else {
             throw MachineFailure(
                 "committed transactions might be lost, so nothing was changed\nHINT: Restore another node if you can. "
