@@ -52,6 +52,8 @@ extension IntegrationTests {
 
                 // The archive holds a history file of timeline 2.
                 #expect(try await primary.timeline() == 3)
+                let lost = try await primary.control("lost")
+                #expect(lost.succeeded && !lost.output.contains("no member tells"), "\(lost)")
                 for member in scenario.cluster.members {
                     let links = try await UpgradeScenario.shell(on: member, "readlink data/pg_hba.conf data/pg_wal")
                     #expect(links == "../rules.conf\n\(member.folder)/wal")

@@ -113,7 +113,7 @@ struct LostReport {
         guard timeline.map({ $0 == row.timeline }) ?? (isRecent || isLast), member == nil || member == primary?.text
         else { return nil }
         // A primary that is promoted again after a restart has replayed all its WAL.
-        if primary != nil, primary == row.newLeader { return nil }
+        if row.isUpgrade || primary != nil && primary == row.newLeader { return nil }
         let isExplained = tails.contains { tail in
             tail.timeline == row.timeline && tail.fork == row.switchpoint
                 && primary.map { $0 == tail.member } ?? !(tail.isClone && row.timeline == Timeline(1))

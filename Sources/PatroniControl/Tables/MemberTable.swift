@@ -160,8 +160,12 @@ struct MemberTable {
     private func footer(_ page: ClusterPage, of group: Int) -> String {
         var lines: [String] = []
         if page.isPaused { lines.append(" Maintenance mode: on") }
-        if let upgrade = view.groups.first(where: { $0.number == group })?.cluster.upgrade, upgrade.isUnderway {
-            lines.append(" Upgrade to PostgreSQL \(upgrade.version): \(upgrade.text)")
+        if let cluster = view.groups.first(where: { $0.number == group })?.cluster, let upgrade = cluster.upgrade,
+            upgrade.isUnderway
+        {
+            let isLeaderless = upgrade.isOpen && upgrade.problem == nil && cluster.leader == nil
+            lines.append(
+                " Upgrade to PostgreSQL \(upgrade.version): \(isLeaderless ? UpgradeWatch.leaderless : upgrade.text)")
         }
         if let plan = page.scheduledSwitchover {
             lines.append(" Switchover scheduled at: \(plan.at.iso)")

@@ -8,6 +8,8 @@ import PatroniPlatform
 struct UpgradeCheck {
     let version: Int
     let leader: MemberName?
+    /// Commits wait until a replica has been copied.
+    private var awaitsReplica = false
     private(set) var cluster = UpgradeReport()
     private(set) var members: [(name: MemberName, report: UpgradeReport)] = []
 
@@ -46,6 +48,7 @@ struct UpgradeCheck {
                 "this is a standby cluster\(place): upgrade that one first, then remove this one and let it copy anew")
         }
         if view.settings.isSynchronous, view.settings.isSynchronousModeStrict, view.cluster.members.count > 1 {
+            awaitsReplica = true
             cluster.note(.notice, "synchronous_mode_strict: commits wait until the first replica has been copied")
         }
     }
@@ -109,7 +112,8 @@ struct UpgradeCheck {
         if !isPossible {
             return lines + ["", "The upgrade cannot begin: see the lines marked NO. Nothing has changed."]
         }
-        let away = pause.map { "\($0.wholeSeconds) s" } ?? "unknown"
+        var away = pause.map { "\($0.wholeSeconds) s" } ?? "unknown"
+        if awaitsReplica { away += ", plus the time of a full base backup" }
         return lines + ["", "The upgrade to PostgreSQL \(version) can begin. Estimated write downtime: \(away)."]
     }
 }

@@ -13,6 +13,13 @@ struct UpgradeWatch {
     /// How long it waits for writes to resume after the last step.
     private static let resumeTimeout: Duration = .seconds(120)
 
+    /// How long it waits for a leader after the commit point.
+    private static let leaderTimeout: Duration = .seconds(60)
+
+    /// Replaces the plan's text while the cluster has no leader after the commit point.
+    static let leaderless =
+        "the upgraded cluster has no leader. Restore the upgraded primary, or follow \"Failures\" in major-upgrade.md"
+
     func plan() async throws(ControlError) -> MajorUpgrade? {
         do throws(StoreFailure) { return try await store.readNewest(by: session.deadline()).upgrade } catch {
             throw .failed(error.explanation)
@@ -32,6 +39,7 @@ struct UpgradeWatch {
         session.terminal.echo("The members continue without this command. Use --continue to watch again.")
         var downtime = WriteDowntime(first)
         var printed: (text: String, at: Moment)?
+        var leaderSeen = session.time.now
         while true {
             // The DCS might be unreachable for a while.
             if let cluster = try? await store.readNewest(by: session.deadline()) {
@@ -40,6 +48,8 @@ struct UpgradeWatch {
                     session.terminal.echo("\(LocalTime.clock(session.now))  \(plan.text)")
                     printed = (plan.text, session.time.now)
                 }
+                if cluster.leader != nil || !plan.isOpen { leaderSeen = session.time.now }
+                if session.time.now - leaderSeen > Self.leaderTimeout { throw .failed(Self.leaderless) }
                 downtime.observe(plan, at: session.time.now)
                 if downtime.isOngoing, !plan.isAway, await acceptsWrites(cluster),
                     let text = downtime.end(at: session.time.now)

@@ -117,10 +117,15 @@ extension LocalDatabase {
         // The servers that pg_upgrade starts must not be taken for this member's.
         isLaunching = true
         defer { isLaunching = false }
-        var (database, result) = try await conversion.run(by: deadline)
-        upgrade.converted = database.identifier
+        var result: ConversionResult
+        do throws(JobFailure) { result = try await conversion.run(by: deadline).result } catch {
+            // An interrupted pg_upgrade leaves its server running.
+            try? await conversion.layout.withdraw(time: time)
+            throw error
+        }
+        upgrade.converted = result.identifier
         let subject = conversion.subject
-        result.advice = subject.facts.followUps(conversion.offer) + result.advice
+        result.advice = conversion.omissions + subject.facts.followUps(conversion.offer) + result.advice
         if let warning = await subject.registrationWarning() { result.advice.append(warning) }
         result.advice.append("pg_upgrade's output and scripts are in \"\(conversion.layout.report)\" on \(name)")
         return result
@@ -231,7 +236,8 @@ extension LocalDatabase {
             configuration: MemberConfiguration(server: server, layout: layout),
             newPrograms: try await programs.target(
                 of: plan.question, from: server.version / 10000, by: time.now + .seconds(60)),
-            newVersion: plan.version, logger: log, time: time)
+            newVersion: plan.version, isStrictlySynchronous: cluster.isSynchronous && cluster.isSynchronousModeStrict,
+            logger: log, time: time)
         try await layout.withdraw(time: time)
         let hasCommits = try await hasUnreplicatedCommits(replica, address, plan)
         let (obstacle, shortage, isDelayed) = try await withFiles { () throws(FileError) in

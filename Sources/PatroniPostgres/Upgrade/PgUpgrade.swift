@@ -41,7 +41,8 @@ struct PgUpgrade: Sendable {
             !$0.isEmpty && !$0.hasPrefix("/") && $0 != "Failure, exiting" && $0 != "fatal"
                 && !$0.allSatisfy { $0 == "-" }
         }
-        let text = ([String(words.joined(separator: " ").prefix(700))] + details).joined(separator: " ").trimmed
+        let text = ([String(words.flatMap { $0.split(separator: " ") }.joined(separator: " ").prefix(700))] + details)
+            .joined(separator: " ").trimmed
         return text.isEmpty ? "\(result.ending)" : String(text.prefix(1500))
     }
 

@@ -11,6 +11,7 @@ struct ReplicaUpgrade: Sendable {
     let configuration: MemberConfiguration
     let newPrograms: PostgresPrograms
     let newVersion: Int
+    let isStrictlySynchronous: Bool
     let logger: Logger
     let time: any TimeSource
 
@@ -84,7 +85,12 @@ struct ReplicaUpgrade: Sendable {
             let known = try sources.isEmpty ? layout.outsideDirectories(.tablespace).map(\.string) : sources
             return try StagedTablespaces(layout).begin(known.map { ($0, ReplicaCreation.place(of: $0, configured)) })
         }
-        let arguments = configured.filter { !$0.hasPrefix("--waldir=") && !$0.hasPrefix("--tablespace-mapping=") }
+        var replaced = ["--waldir=", "--tablespace-mapping="]
+        // Without a synchronous standby, commits wait for any receiver. pg_basebackup confirms WAL only if it uses a slot, and
+        // an unfinished base backup must not release a commit.
+        if isStrictlySynchronous { replaced += ["--slot=", "--create-slot"] }
+        var arguments = configured.filter { argument in !replaced.contains(where: argument.hasPrefix) }
+        if isStrictlySynchronous { arguments.append("--no-slot") }
         try await layout.workspace.require(
             newPrograms.path(.baseBackup), arguments + mappings, with: newPrograms,
             environment: await ServerConfiguration(server).passfileEnvironment(for: connection), by: .distantFuture)

@@ -28,13 +28,26 @@ struct UpgradeFacts: Sendable {
     var preparedTransactions: [String]
     var subscriptions: [String]
     var logicalSlots: [String]
-    var lostLogicalSlots: [String]
+    /// Invalidated, or behind without a consumer.
+    var unconsumedLogicalSlots: [String]
     var inactivePhysicalSlots: [String]
-    /// The `application_name` of everything that streams from this server.
+    /// The `application_name` of everything that streams physical WAL from this server.
     var receivers: [String]
     var extensions: [Extension] = []
     /// See ``VersionOffer/collations``.
     var collations: [String: String] = [:]
+    /// Collation provider → the databases that use it by default or in an object.
+    var collationUsers: [String: [String]] = [:]
+
+    /// `datlocprovider` exists from PostgreSQL 15 on.
+    fileprivate static let providerQuery = """
+        SELECT CASE provider WHEN 'i' THEN 'ICU' ELSE 'libc' END FROM (
+         SELECT coalesce(to_jsonb(d) ->> 'datlocprovider', 'c'), datcollate::text FROM pg_database d
+          WHERE datname = current_database()
+         UNION SELECT collprovider::text, collcollate::text FROM pg_collation c
+          JOIN pg_depend ON refclassid = 'pg_collation'::regclass AND refobjid = c.oid AND deptype = 'n'
+        ) AS used (provider, locale) WHERE provider = 'i' OR provider = 'c' AND locale !~ '^(C|POSIX)([.]|$)' GROUP BY 1
+        """
 
     var segmentBytes: UInt64 { UInt64(traits.segmentSize) << 20 }
 
@@ -47,7 +60,10 @@ struct UpgradeFacts: Sendable {
                 "pg_upgrade requires template0 to refuse connections and all other databases to accept them"
             ),
             (preparedTransactions, "prepared transactions must be committed or rolled back first"),
-            (version >= 17 ? lostLogicalSlots : [], "invalidated logical slots must be dropped first"),
+            (
+                version >= 17 ? unconsumedLogicalSlots : [],
+                "pg_upgrade requires logical slots to be valid and fully consumed. Connect their consumers, or drop them"
+            ),
         ].filter { !$0.0.isEmpty }.map { names, text in "\(text): \(names.prefix(20).joined(separator: ", "))" }
     }
 
@@ -69,14 +85,17 @@ struct UpgradeFacts: Sendable {
         if !inactivePhysicalSlots.isEmpty {
             report.note(
                 .notice,
-                "physical slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). A member that is down is "
-                    + "not checked. Install PostgreSQL \(new) and this release of the agent on it before it starts")
+                "physical slots are inactive: \(inactivePhysicalSlots.joined(separator: ", ")). If one belongs to a member "
+                    + "that is down, install PostgreSQL \(new) and this release of the agent there before it starts")
         }
-        if version >= 17 {
-            for (kind, names) in [("logical slots", logicalSlots), ("subscriptions", subscriptions)]
-            where !names.isEmpty {
-                report.note(.fine, "\(kind) are migrated: \(names.joined(separator: ", "))")
-            }
+        if version >= 17, !subscriptions.isEmpty {
+            report.note(.fine, "subscriptions are migrated: \(subscriptions.joined(separator: ", "))")
+        }
+        if version >= 17, !logicalSlots.isEmpty {
+            report.note(
+                .notice,
+                "logical slots are migrated if their consumers stay connected until the primary has stopped: "
+                    + logicalSlots.joined(separator: ", "))
         }
         for text in followUps(offer) { report.note(.notice, text) }
     }
@@ -107,10 +126,13 @@ struct UpgradeFacts: Sendable {
             )
         }
         for (provider, old) in collations.sorted(by: { $0.key < $1.key }) {
-            guard let new = offer.collations[provider], new != old else { continue }
+            guard let new = offer.collations[provider], new != old, let users = collationUsers[provider] else {
+                continue
+            }
             texts.append(
-                "the new binaries use \(provider) collations of version \(new) instead of \(old). "
-                    + "After the upgrade, run REINDEX for the indexes that use such collations")
+                "the new binaries use \(provider) collations of version \(new) instead of \(old). After the upgrade, run "
+                    + "REINDEX DATABASE and then ALTER DATABASE … REFRESH COLLATION VERSION in: \(users.joined(separator: ", "))"
+            )
         }
         if isArchiving {
             texts.append(
@@ -139,6 +161,9 @@ extension UpgradeFacts {
                     facts.extensions += try await SQLConnection.ask(
                         other, "SELECT extname, extversion FROM pg_extension ORDER BY 1", by: deadline, time: time
                     ).map { Extension(database: name, name: $0[0] ?? "", version: $0[1] ?? "") }
+                    for row in try await SQLConnection.ask(other, providerQuery, by: deadline, time: time) {
+                        facts.collationUsers[row[0] ?? "", default: []].append(name)
+                    }
                 }
                 return facts
             }
@@ -187,8 +212,16 @@ extension UpgradeFacts {
                  FROM pg_subscription JOIN pg_database d ON d.oid = subdbid ORDER BY 1
                 """),
             logicalSlots: list("\(slots) 'logical' ORDER BY 1"),
-            lostLogicalSlots: list("\(slots) 'logical' AND wal_status = 'lost' ORDER BY 1"),
+            unconsumedLogicalSlots: list(
+                """
+                \(slots) 'logical' AND CASE WHEN pg_is_in_recovery() THEN false
+                 ELSE wal_status = 'lost' OR NOT active AND confirmed_flush_lsn < pg_current_wal_flush_lsn() END ORDER BY 1
+                """),
             inactivePhysicalSlots: list("\(slots) 'physical' AND NOT active ORDER BY 1"),
-            receivers: list("SELECT application_name FROM pg_stat_replication ORDER BY 1"))
+            receivers: list(
+                """
+                SELECT application_name FROM pg_stat_replication r WHERE NOT EXISTS
+                 (SELECT FROM pg_replication_slots WHERE active_pid = r.pid AND slot_type = 'logical') ORDER BY 1
+                """))
     }
 }

@@ -84,6 +84,8 @@ extension IntegrationTests {
                 #expect(await scenario.cluster.members[0].isWritable)
                 #expect(!result.succeeded && result.output.contains("Writes were away"), "\(result)")
                 try await scenario.expectAllRows(on: 15)
+                let log = try await Shell.check("cat \(scenario.cluster.members[0].logFile)")
+                #expect(!log.contains("found PostgreSQL running"), "the agent has adopted a server of pg_upgrade")
                 #expect(try await scenario.leftovers(on: scenario.cluster.members[0]) == [])
             }
         }
