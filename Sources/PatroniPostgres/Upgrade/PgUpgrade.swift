@@ -38,7 +38,8 @@ struct PgUpgrade: Sendable {
             .map(\.trimmed)
         let last = lines.lastIndex { $0.hasSuffix(" ok") } ?? -1
         let words = lines[(last + 1)...].filter {
-            !$0.isEmpty && !$0.hasPrefix("/") && $0 != "Failure, exiting" && $0 != "fatal"
+            !$0.isEmpty && !$0.hasPrefix("/") && !$0.hasPrefix("Consult the last few lines")
+                && !$0.hasPrefix("the probable cause") && $0 != "Failure, exiting" && $0 != "fatal"
                 && !$0.allSatisfy { $0 == "-" }
         }
         let text = ([String(words.flatMap { $0.split(separator: " ") }.joined(separator: " ").prefix(700))] + details)
@@ -84,7 +85,12 @@ struct PgUpgrade: Sendable {
             }
             guard file.extension == "log", file.stem?.hasPrefix("pg_upgrade_") == true else { return [] }
             let end = (try? FileReading.end(of: file.string, atMost: 4096)) ?? []
-            return Self.errorLines(String(decoding: end, as: UTF8.self)).suffix(1)
+            let text = String(decoding: end, as: UTF8.self)
+            guard let error = Self.errorLines(text).last else { return [] }
+            // pg_restore names the object in a line of its own, and the file's name has the database's OID.
+            let object = text.split(whereSeparator: \.isNewline).last { $0.contains("from TOC entry") }
+            guard let object, let oid = file.stem?.split(separator: "_").last else { return [error] }
+            return ["\(error) (in the database with OID \(oid); \(object))"]
         }
     }
 }
