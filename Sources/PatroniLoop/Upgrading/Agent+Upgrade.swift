@@ -41,6 +41,7 @@ extension Agent {
             try await open()
             try mayLead()
             try await start(.primary)
+            await dropPendingSwitchover()
         } catch {
             await reportStall(error.explanation)
             throw error
@@ -151,6 +152,15 @@ extension Agent {
         }
     }
 
+    /// A request that has waited for the upgrade would hand over to a member that still has the old cluster.
+    private func dropPendingSwitchover() async {
+        guard let request = (try? await parts.store.readNewest(by: storeDeadline()))?.failover,
+            request.scheduledAt.map({ $0.time <= parts.time.wallTime + settings.loopWait }) ?? true
+        else { return }
+        log.warning("cancelling the pending \(request.word): no other member has the upgraded cluster yet")
+        _ = await parts.store.writeFailover(nil, ifVersion: request.version, by: storeDeadline())
+    }
+
     /// Publishes why the new version is not running after the commit point.
     private func reportStall(_ why: String) async {
         guard let plan = try? await newestPlan(), plan.step == .open, plan.leader == me, plan.problem != why else {
@@ -168,7 +178,9 @@ extension Agent {
         else { return false }
         do throws(JobFailure) {
             switch MajorUpgrade.fate(of: converted, by: read.upgrade) {
-            case .open: try await open()
+            case .open:
+                try await open()
+                if read.upgrade?.step == .open { await dropPendingSwitchover() }
             case .remove: try await parts.server.withdrawUpgrade()
             }
             return true

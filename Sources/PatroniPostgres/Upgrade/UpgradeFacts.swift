@@ -26,6 +26,8 @@ struct UpgradeFacts: Sendable {
     var databases: [String]
     var closedDatabases: [String]
     var preparedTransactions: [String]
+    /// The file that the archiver is failing on, if any.
+    var unarchivedFiles: [String]
     var subscriptions: [String]
     var logicalSlots: [String]
     /// Invalidated, or behind without a consumer.
@@ -59,6 +61,7 @@ struct UpgradeFacts: Sendable {
                 closedDatabases,
                 "pg_upgrade requires template0 to refuse connections and all other databases to accept them"
             ),
+            (unarchivedFiles, "WAL archiving is failing, and the new cluster would not archive the old WAL"),
             (preparedTransactions, "prepared transactions must be committed or rolled back first"),
             (
                 version >= 17 ? unconsumedLogicalSlots : [],
@@ -206,6 +209,11 @@ extension UpgradeFacts {
             databases: list("SELECT datname FROM pg_database WHERE \(isOpen) ORDER BY datname <> 'template1', 1"),
             closedDatabases: list("SELECT datname FROM pg_database WHERE \(isOpen) = (datname = 'template0')"),
             preparedTransactions: list("SELECT gid FROM pg_prepared_xacts ORDER BY 1"),
+            unarchivedFiles: list(
+                """
+                SELECT last_failed_wal FROM pg_stat_archiver WHERE current_setting('archive_mode') <> 'off'
+                 AND last_failed_wal || '.ready' IN (SELECT name FROM pg_ls_archive_statusdir())
+                """),
             subscriptions: list(
                 """
                 SELECT format('%I in database %I', subname, datname)

@@ -107,6 +107,18 @@ extension IntegrationTests {
             }
         }
 
+        @Test func `a switchover that is requested during the upgrade is cancelled`() async throws {
+            try await UpgradeScenario.with(members: 2) { scenario in
+                let leader = scenario.cluster.members[0]
+                async let watched = scenario.upgrade()
+                try await scenario.wait(for: .prepare)
+                _ = try await leader.control("switchover --leader pg0 --candidate pg1 --force")
+                #expect(try await watched.succeeded)
+                try await scenario.expectAllRows(on: 17)
+                #expect(try await leader.timeline() == 2)
+            }
+        }
+
         @Test func `a replica without space keeps its data until another copy exists`() async throws {
             try await UpgradeScenario.with { scenario in
                 let (first, second) = (scenario.cluster.members[1], scenario.cluster.members[2])
