@@ -65,6 +65,7 @@ build-tests: ## debug build of everything
 test: install-dependencies build-tests ## all tests: rules, rooms, real PostgreSQL and etcd, beside real Patroni
 	@scripts/install-consul
 	@scripts/install-zookeeper
+	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
 	scripts/side-by-side $(CLUSTERS) '--filter PatroniPostgresTests|PatroniDCSTests' \
 	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests --skip PatroniControlTests' \
 	    '--filter PatroniControlTests'
