@@ -26,7 +26,11 @@ final class TestMachine: Sendable {
         var layout = Layout(root: "\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())")
         (layout.postgres, layout.etcd) = (user, user)
         var free: Set<Int> = []
-        while free.count < 4 { free.insert(Int(try #require(Machine.freePort()))) }
+        while free.count < 4 {
+            // All nodes of a cluster use the same ports, and other tests also listen on these addresses.
+            let port = try #require(Machine.freePort())
+            if (2...4).allSatisfy({ Machine.isPortFree(port, at: "127.0.0.\($0)") }) { free.insert(Int(port)) }
+        }
         let ports = Array(free)
         layout.ports =
             cluster?.layout.ports
