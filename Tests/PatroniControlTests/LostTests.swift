@@ -46,6 +46,21 @@ import Testing
         #expect(report.text(.tsv) { _ in 0 }.hasPrefix("Member\tWhen\tTL\tFrom\tTo\tTransactions\tRows\t"))
     }
 
+    @Test func `a failover that is not in the history yet is a gap`() {
+        func gaps(_ role: MemberRole?, timeline: UInt32, _ history: [TimelineHistory.Row] = []) -> Int {
+            var leader = Member(name: "pg2")
+            (leader.role, leader.timeline) = (role, Timeline(timeline))
+            var report = LostReport(history: history)
+            report.check(leader: role == nil ? nil : leader)
+            return report.complaints.count
+        }
+        #expect(gaps(nil, timeline: 1) == 1)
+        #expect(gaps(.replica, timeline: 1) == 1)
+        #expect(gaps(.primary, timeline: 2) == 1)
+        #expect(gaps(.primary, timeline: 1) == 0)
+        #expect(gaps(.standbyLeader, timeline: 2, [row(1, 0x500_0148)]) == 0)
+    }
+
     @Test func `it says what is not known`() {
         var report = LostReport(history: [row(1, 0x500_0148)])
         report.add(.tails([]))

@@ -103,7 +103,7 @@ extension ControlSession {
         var report = LostReport(
             history: view.cluster.history?.rows ?? [], expectedSince: now - .seconds(86400 * min(max(days, 1), 36500)),
             member: member, timeline: timeline)
-        if view.leaderName == nil { report.add(.complaint("The cluster has no leader, so a failover can follow.")) }
+        report.check(leader: view.cluster.leaderMember)
         var sources: [LossSource] = []
         for member in members {
             if member.role == .primary, member.name != view.leaderName {

@@ -30,6 +30,15 @@ struct LostReport {
         }
     }
 
+    /// Adds a gap if a failover is in progress, because the history does not contain it yet.
+    mutating func check(leader: Member?) {
+        guard let leader else { return complaints.append("The cluster has no leader, so a failover can follow.") }
+        let isPromoted = leader.role == .primary || leader.role == .standbyLeader
+        let recorded = TimelineHistory(rows: history).current
+        guard !isPromoted || leader.timeline.map({ $0 > recorded }) == true else { return }
+        complaints.append("The promotion of \(leader.name) is not complete, or is not in the history yet.")
+    }
+
     func text(_ format: OutputFormat, zone: (WallTime) -> Int) -> String {
         switch format {
         case .json: return JSON.array(tails.map { .object($0.json) }).text(.spaced) + "\n"
