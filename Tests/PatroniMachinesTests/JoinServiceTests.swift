@@ -31,7 +31,7 @@ import Testing
         deinit { serving.cancel() }
 
         func ask(_ token: JoinToken, asWitness: Bool = false) async throws -> Invitation {
-            let client = JoinClient(door: place, token: token, host: Host(), patience: .zero)
+            let client = JoinClient(door: place, token: token, host: Host(), timeout: .zero)
             return try await client.invitation(asWitness: asWitness)
         }
 

@@ -10,7 +10,7 @@ struct JoinClient: Sendable {
     let token: JoinToken
     let host: Host
     /// How long an unreachable service is retried. Each new token restarts it.
-    var patience = Duration.seconds(5)
+    var timeout = Duration.seconds(5)
 
     func invitation(asWitness: Bool) async throws(MachineFailure) -> Invitation {
         let authority = try await authority()
@@ -83,8 +83,8 @@ struct JoinClient: Sendable {
         let http = try MachineFailure.catching {
             try HTTPTransport(tls: tls, addresses: [CertificateSubject.joinServiceName: door.host], time: host.time)
         }
-        let deadline = host.time.now + patience
-        return try await eventually(within: AuthRateLimiter.maximumDelay + patience) { () throws(MachineFailure) in
+        let deadline = host.time.now + timeout
+        return try await eventually(within: AuthRateLimiter.maximumDelay + timeout) { () throws(MachineFailure) in
             let answer: HTTPAnswer
             do throws(HTTPFailure) {
                 answer = try await http.send(request, by: host.time.now + .seconds(30), maximumBody: 1 << 20)
