@@ -16,7 +16,7 @@ package enum ControlProgram {
     }
 
     /// ``main()`` for a process that has not begun any task.
-    package static func start() -> Never { TaskThreads.runBriefly { await main() } }
+    package static func start() -> Never { AsyncMain.run { await main() } }
 
     /// Runs the command that the process was started with, and ends the process.
     package static func main() async -> Never {

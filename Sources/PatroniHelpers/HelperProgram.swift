@@ -19,7 +19,7 @@ package enum HelperProgram: String, Sendable, CaseIterable {
 
     /// Runs the command line, and ends the process.
     package func start() -> Never {
-        TaskThreads.run { [self] in
+        AsyncMain.run { [self] in
             var options = LogOptions()
             options.level = "INFO"
             LogSystem.bootstrap(options)

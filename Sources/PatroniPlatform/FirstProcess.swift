@@ -57,8 +57,6 @@ package struct FirstProcess: Sendable {
             Self.say("the agent can't be started: \(error)")
             return 1
         }
-        // Gives back the pages that only the start needed.
-        MappedPages.releaseUnused()
         for await signal in signals {
             if signal != .childEnded {
                 guard let agent = state.agent else { continue }

@@ -1,9 +1,7 @@
 // The only place that reads a clock.
 
-import CPlatform
 import Glibc
 import PatroniCore
-import Synchronization
 
 /// Where time comes from; the simulator has its own.
 package protocol TimeSource: Sendable {
@@ -68,79 +66,9 @@ package struct SystemTime: TimeSource {
         return .seconds(Int64(time.tv_sec)) + .nanoseconds(Int64(time.tv_nsec))
     }
 
+    /// `ContinuousClock` uses `CLOCK_BOOTTIME` timers, so a deadline that passes during a system suspend is due on resume.
     package func sleep(until deadline: Moment) async {
-        if deadline <= now { return }
-        let nap = Nap()
-        await withTaskCancellationHandler {
-            await withUnsafeContinuation { nap.begin($0, until: deadline) }
-        } onCancel: {
-            nap.end()
-        }
-    }
-
-    package func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
-        let box = Unmanaged.passRetained(Ring(ring))
-        let number = cplatform_alarm_set(
-            deadline.nanoseconds,
-            { context in
-                guard let context else { return }
-                Unmanaged<Ring>.fromOpaque(context).takeRetainedValue().ring()
-            }, box.toOpaque())
-        if number == 0 {
-            box.release()
-            return dispatched(deadline, ring)
-        }
-        return Alarm {
-            // The alarm will not ring any more, so the context is released here.
-            if cplatform_alarm_call_off(number) != 0 { box.release() }
-        }
-    }
-
-    /// For programs that leave their tasks to Dispatch.
-    private func dispatched(_ deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
-        let task = Task {
-            try? await Task.sleep(for: max(.zero, deadline - now))
-            ring()
-        }
-        return Alarm { task.cancel() }
-    }
-}
-
-private final class Ring: Sendable {
-    let ring: @Sendable () -> Void
-    init(_ ring: @escaping @Sendable () -> Void) { self.ring = ring }
-}
-
-/// One sleep: ends by its alarm or by the task's cancellation, whichever comes first.
-private final class Nap: Sendable {
-    private struct State {
-        var sleeper: UnsafeContinuation<Void, Never>?
-        var alarm: Alarm?
-        var isOver = false
-    }
-
-    private let state = Mutex(State())
-
-    func begin(_ sleeper: UnsafeContinuation<Void, Never>, until deadline: Moment) {
-        let isOver = state.withLock { state in
-            if !state.isOver { state.sleeper = sleeper }
-            return state.isOver
-        }
-        if isOver { return sleeper.resume() }
-        let alarm = SystemTime().alarm(at: deadline) { self.end() }
-        let isLate = state.withLock { state in
-            if !state.isOver { state.alarm = alarm }
-            return state.isOver
-        }
-        if isLate { alarm.callOff() }
-    }
-
-    func end() {
-        let (sleeper, alarm) = state.withLock { state in
-            state.isOver = true
-            return (state.sleeper.take(), state.alarm.take())
-        }
-        alarm?.callOff()
-        sleeper?.resume()
+        let remaining = deadline - now
+        if remaining > .zero { try? await Task.sleep(for: remaining, tolerance: .zero, clock: .continuous) }
     }
 }

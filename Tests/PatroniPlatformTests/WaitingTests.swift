@@ -1,5 +1,7 @@
 // Waiting for what may never come.
 
+import FoundationEssentials
+import Glibc
 import PatroniCore
 import Testing
 
@@ -23,6 +25,26 @@ import Testing
 
     @Test func `what ends in time is not waited for any longer`() async {
         #expect(await abandoning(by: time.now + .seconds(3600)) { 7 } == 7)
+    }
+
+    /// Leases are measured on `CLOCK_BOOTTIME` (7), which advances during a system suspend. Timers must use the same clock.
+    @Test func `a pending alarm arms a timer on the boot time clock`() async throws {
+        let alarm = time.alarm(at: time.now + .seconds(600)) {}
+        defer { alarm.callOff() }
+        func isArmed() throws -> Bool {
+            try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fdinfo").contains { descriptor in
+                let info = (try? FileReading.text("/proc/self/fdinfo/\(descriptor)", limit: 1 << 20)) ?? ""
+                return info.contains("clockid: 7\n") && !info.contains("it_value: (0, 0)")
+            }
+        }
+        let deadline = time.now + .seconds(60)
+        var wasArmed = false
+        while !wasArmed, time.now < deadline {
+            usleep(1000)
+            await Task.yield()
+            wasArmed = try isArmed()
+        }
+        #expect(wasArmed)
     }
 
     @Test func `several wait for one answer, each no longer than it wants`() async {

@@ -78,13 +78,4 @@ int cplatform_file_writes_blocked(int pid);
 // pipe(2), close-on-exec; 0, or -1 with errno.
 int cplatform_pipe(int ends[2]);
 
-// From now on Swift's tasks run on two threads: one that is begun here, and the one that calls `cplatform_tasks_serve`. 0: it
-// can't be done, and Dispatch goes on running them.
-int cplatform_tasks_take_over(void);
-_Noreturn void cplatform_tasks_serve(void);
-// Calls `ring` on one of the two threads at `due`, nanoseconds of CLOCK_BOOTTIME. 0: those threads don't run the tasks.
-uint64_t cplatform_alarm_set(int64_t due, void (*ring)(void *context), void *context);
-// 1: it will not ring. 0: it has rung, or is about to.
-int cplatform_alarm_call_off(uint64_t number);
-
 #endif

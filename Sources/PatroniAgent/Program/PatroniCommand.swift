@@ -122,7 +122,7 @@ package struct PatroniCommand: AsyncParsableCommand {
 
     /// The entry point of the executable, on its main thread.
     package static func start() -> Never {
-        TaskThreads.run {
+        AsyncMain.run {
             await begin()
             exit()
         }

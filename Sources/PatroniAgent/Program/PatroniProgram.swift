@@ -61,14 +61,12 @@ struct PatroniProgram: Sendable {
             logger: Logger(label: "patroni.notices"))
         let agent = Agent(parts: parts, configuration: configuration)
         let listening = Task { await Self.obey(signals, agent) }
-        let trimming = Task { await releaseMemory() }
         let certificates = Task { await warnOfCertificates(agent) }
         let access = Task { await warnOfLockout(agent) }
         let accompanying = Task { await reports?.accompany(agent) }
         defer {
             accompanying.cancel()
             listening.cancel()
-            trimming.cancel()
             certificates.cancel()
             access.cancel()
         }
@@ -104,16 +102,6 @@ struct PatroniProgram: Sendable {
     private static let storeLimit: Duration = .seconds(5)
     /// The previous callback may take ten seconds to be ended, and on_stop does not begin before.
     private static let callbackLimit: Duration = .seconds(20)
-
-    /// Returns unused memory to the system soon after the start, and regularly later, as after a failover.
-    private func releaseMemory() async {
-        var pause = Duration.seconds(15)
-        while !Task.isCancelled {
-            await time.sleep(until: time.now + pause)
-            await offPool { MappedPages.releaseUnused() }
-            pause = .seconds(600)
-        }
-    }
 
     /// Warns every day as long as a problem lasts, and within an hour of a change.
     private func warnOfCertificates(_ agent: Agent) async {

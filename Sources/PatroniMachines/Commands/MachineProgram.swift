@@ -54,7 +54,7 @@ package struct MachineProgram: Sendable {
         for name in EnvironmentVariables.current.keys where name.hasPrefix("ETCD") { unsetenv(name) }
         umask(0o022)
         signal(SIGPIPE, SIG_IGN)
-        TaskThreads.run { [self] in
+        AsyncMain.run { [self] in
             LogSystem.bootstrap(LogSettings().options)
             let status = await status()
             LogSystem.flush(within: .seconds(1))
