@@ -79,7 +79,7 @@ extension Agent {
     /// A server that hangs gets its new settings later; the turn must go on.
     private func apply(_ postgres: PostgresSettings, force: Bool) async {
         let work = Task { [server = parts.server, settings] in
-            await server.apply(postgres, cluster: settings, force: force)
+            await server.configuration.apply(postgres, cluster: settings, force: force)
         }
         if await abandoning(by: now + Self.applyLimit, time: parts.time, { await work.value }) == nil {
             log.warning("PostgreSQL takes its time with the new settings")

@@ -20,7 +20,7 @@ package actor Agent {
     package struct Parts: Sendable {
         package var time: any TimeSource
         package var store: any ConfigurationStore
-        package var server: any ManagedServer
+        package var server: ManagedServer
         package var members: any Peers
         package var callbacks: any RoleCallbacks
         package var logger: Logger
@@ -43,7 +43,7 @@ package actor Agent {
         package var notifier: any Notifier = NoNotifier()
 
         package init(
-            time: any TimeSource, store: any ConfigurationStore, server: any ManagedServer, members: any Peers,
+            time: any TimeSource, store: any ConfigurationStore, server: ManagedServer, members: any Peers,
             callbacks: any RoleCallbacks, logger: Logger, status: StatusHolder, host: any AgentHost
         ) {
             self.time = time
@@ -111,7 +111,7 @@ package actor Agent {
         defer { for watcher in watchers { watcher.cancel() } }
         record(.started(version: PatroniVersion.text))
         await recallSeal()
-        await parts.server.findInterruptedUpgrade()
+        await parts.server.upgrader.recoverInterruptedUpgrade()
         if await parts.host.hasHadOthers(in: local.postgres.dataDirectory) {
             notes.notedOthers(true)
             lease.hasHadOthers()
@@ -188,7 +188,7 @@ package actor Agent {
     }
 
     private func watchServer() -> Task<Void, Never> {
-        let exits = parts.server.exits
+        let exits = parts.server.monitor.exits
         return Task { [wakeUps] in for await _ in exits { wakeUps.wake(.postgres) } }
     }
 

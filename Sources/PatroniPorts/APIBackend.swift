@@ -69,11 +69,6 @@ package protocol APIBackend: Sendable {
     func heardLeader() async -> MemberName?
 }
 
-extension APIBackend {
-    package func losses() async -> [LostTail] { [] }
-    package func lostChanges() async -> [LostChanges] { [] }
-}
-
 /// What became of an immediate restart; the words are for the client (API-167, API-168).
 package enum RestartOutcome: Sendable, Hashable {
     case restarted

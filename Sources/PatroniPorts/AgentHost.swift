@@ -28,22 +28,6 @@ package protocol AgentHost: Sendable {
     func renewLogins(_ configuration: AgentConfiguration)
 }
 
-extension AgentHost {
-    package func enter(_ phase: ServicePhase) {}
-    package var logBacklog: LogBacklog { LogBacklog() }
-    package func keep(
-        _ seal: Seal, of member: MemberName, in directory: String, by deadline: Moment, time: any TimeSource
-    ) async -> String? { nil }
-    package func keptSeal(of member: MemberName, in directory: String) async -> Seal? { nil }
-    package func keep(
-        _ note: LeaseNote?, in directory: String, by deadline: Moment, time: any TimeSource
-    ) async -> Bool { true }
-    package func keptLease(of member: MemberName, in directory: String) async -> LeaseNote? { nil }
-    package func noteOthers(in directory: String, by deadline: Moment, time: any TimeSource) async -> String? { nil }
-    package func hasHadOthers(in directory: String) async -> Bool { false }
-    package func renewLogins(_ configuration: AgentConfiguration) {}
-}
-
 /// Where the program is in its life, as a service manager sees it.
 package enum ServicePhase: Sendable {
     case starting, running, reloading, stopping

@@ -96,13 +96,6 @@ extension ConfigurationStore {
     package func renewLeader(by deadline: Moment) async -> LeaderKeyAnswer {
         await renewLeader(reporting: nil, by: deadline)
     }
-
-    /// For stores whose clusters are upgraded otherwise.
-    package func writeUpgrade(
-        _ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment
-    ) async -> WriteOutcome {
-        .unknown(StoreFailure(.unavailable, "\(kind) keeps no plans of upgrades"))
-    }
 }
 
 /// Abilities that only some stores have.

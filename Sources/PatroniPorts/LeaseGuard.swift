@@ -26,15 +26,6 @@ package protocol LeaseGuard: Sendable {
     func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings)
 }
 
-extension LeaseGuard {
-    package func leads(until end: Moment?) {}
-    package func holdsWrites(from moment: Moment?) {}
-    package var hasFencer: Bool { false }
-    package var defect: String? { nil }
-    package var summary: String? { nil }
-    package func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
-}
-
 package enum Fencing {
     /// The fencer strikes this long before the lease ends: on a busy machine it comes late, clocks differ, and another member
     /// may lead from the end on. By then the agent has done what it can.
@@ -58,4 +49,10 @@ package struct Unguarded: LeaseGuard {
     package func allowWrites(until end: Moment?) {}
     package var obstacle: String? { nil }
     package func newStrike() -> GuardStrike? { nil }
+    package func leads(until end: Moment?) {}
+    package func holdsWrites(from moment: Moment?) {}
+    package var hasFencer: Bool { false }
+    package var defect: String? { nil }
+    package var summary: String? { nil }
+    package func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }

@@ -26,12 +26,6 @@ package protocol Peers: Sendable {
     ) async -> [FailsafeReply]
 }
 
-extension Peers {
-    package func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
-    package func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
-    package func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
-}
-
 /// How one member's REST API answers another's heartbeat.
 extension HeartbeatAnswer {
     /// The header that says for how many milliseconds the member promises not to take over.

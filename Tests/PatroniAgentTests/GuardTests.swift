@@ -1,5 +1,6 @@
 // What the guard of the lease is told: never more than the lease, and nothing when nobody could take over.
 
+import PatroniConfiguration
 import PatroniCore
 import PatroniPorts
 import Synchronization
@@ -17,6 +18,12 @@ final class HeardGuard: LeaseGuard {
     var limit: Moment? { last.withLock { $0 } }
     func allowWrites(until end: Moment?) { last.withLock { $0 = end } }
     func newStrike() -> GuardStrike? { nil }
+    func leads(until end: Moment?) {}
+    func holdsWrites(from moment: Moment?) {}
+    var hasFencer: Bool { false }
+    var defect: String? { nil }
+    var summary: String? { nil }
+    func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }
 
 @Suite struct GuardTests {

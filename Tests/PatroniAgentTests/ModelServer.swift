@@ -73,7 +73,7 @@ struct Troubles: Sendable {
     var archives = false
 }
 
-actor ModelServer: ManagedServer {
+actor ModelServer: AllServerCapabilities {
     enum Kind: Sendable { case stopped, primary, standby }
 
     nonisolated let name: MemberName
@@ -158,7 +158,7 @@ actor ModelServer: ManagedServer {
 
     // MARK: looking
 
-    func look(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
         while troubles.looksHang { await time.sleep(until: time.now + .milliseconds(50)) }
         await receive()
         guard let control, let identifier = Self.identifier else {
@@ -190,7 +190,7 @@ actor ModelServer: ManagedServer {
 
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
         let asked = time.now
-        return ServerReading(status: await look(leaderTimeline: leaderTimeline, by: deadline).status, asked: asked)
+        return ServerReading(status: await observe(leaderTimeline: leaderTimeline, by: deadline).status, asked: asked)
     }
 
     // MARK: long tasks
@@ -271,12 +271,12 @@ actor ModelServer: ManagedServer {
     }
 
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
+        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard kind == .standby else { throw JobFailure("not running") }
         if let refusal = Permission.current.refusal(at: time.now, asPrimary: true) { throw JobFailure(refusal) }
         did.append("promote")
-        await told()
+        await onSignalled()
         if troubles.promotionHangs { throw JobFailure("PostgreSQL was not promoted in time, and goes on") }
         timeline = claim.new.rawValue
         become(.primary)
@@ -296,7 +296,7 @@ actor ModelServer: ManagedServer {
         self.upstream = upstream.member?.name
         if case .remote = upstream { followsRemote = true } else { followsRemote = false }
     }
-    func nudge() async {}
+    func wakeReceiver() async {}
     func clone(from remote: RemoteSource) async throws(JobFailure) {
         did.append("clone from \(remote.hosts ?? "")")
         control = .inArchiveRecovery
@@ -308,10 +308,10 @@ actor ModelServer: ManagedServer {
         control == .shutDown ? checkpoint : nil
     }
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}
-    func arrangeSlots(_ wanted: SlotWishes, by deadline: Moment) async {}
+    func reconcileSlots(_ wanted: SlotWishes, by deadline: Moment) async {}
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? { nil }
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? { nil }
-    func tryWriting(_ trial: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
+    func probeWrite(_ trial: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
         kind == .primary ? WriteReport(troubles.writes, at: time.wallTime) : nil
     }
     func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async { synchronousNames = names }
@@ -339,6 +339,8 @@ struct ModelPeers: Peers {
     ) async -> HeartbeatAnswer? {
         await world.agent(member.name)?.takeHeartbeat(of: leader, on: version)
     }
+    func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
+    func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
     func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
         // The promotion does not wait for its notice.
         let kind = notice.kind == .beforePromote ? nil : await world[notice.leader]?.kind

@@ -15,7 +15,7 @@ import Testing
     private let cluster = ClusterSettings()
 
     private func look(_ database: LocalDatabase) async -> ServerStatus {
-        await database.look(leaderTimeline: nil, by: time.now + .seconds(20)).status
+        await database.observe(leaderTimeline: nil, by: time.now + .seconds(20)).status
     }
 
     /// New lines for pg_hba.conf, as `edit-config` brings them; afterwards everybody has to log in anew.

@@ -26,7 +26,7 @@ import Testing
     @Test func `a restart that others have made necessary shows until it is over or taken back`() async throws {
         let lab = try await OwnPostgres()
         let database = lab.database
-        func pending() async -> JSONObject { await database.look(leaderTimeline: nil, by: soon).pendingRestart }
+        func pending() async -> JSONObject { await database.observe(leaderTimeline: nil, by: soon).pendingRestart }
         func tell(_ statement: String) async throws {
             let connection = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon)
             _ = try await connection.query(statement, by: soon)

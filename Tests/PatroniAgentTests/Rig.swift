@@ -89,7 +89,8 @@ final class Rig: Sendable {
         let status = StatusHolder(
             StatusSnapshot(name: name, scope: "model", version: "0", serverSeen: time.now, nextTurn: time.now))
         var parts = Agent.Parts(
-            time: time, store: store, server: server, members: ModelPeers(world: world), callbacks: callbacks,
+            time: time, store: store, server: ManagedServer(server), members: ModelPeers(world: world),
+            callbacks: callbacks,
             logger: Self.logger, status: status, host: RealHost())
         parts.recorder = recorder
         parts.leaseGuard = leaseGuard

@@ -9,7 +9,7 @@ import PatroniPorts
 
 /// A server with the stopped database of a primary.
 struct ServerContract: Sendable {
-    let server: any ManagedServer
+    let server: ManagedServer
     let time: any TimeSource
     /// What a start takes at least.
     let startTakes: Duration
@@ -47,7 +47,8 @@ struct ServerContract: Sendable {
         ]
         let name = "promotion, called off when told"
         let seen = await attempt(name) { server throws(JobFailure) in
-            try await server.promote(TimelineClaim(own: Timeline(1), in: nil), by: time.now + .seconds(600)) {
+            try await server.postmaster.promote(TimelineClaim(own: Timeline(1), in: nil), by: time.now + .seconds(600))
+            {
                 Permission.current.callOff()
             }
         }
@@ -56,18 +57,19 @@ struct ServerContract: Sendable {
         return all
     }
 
-    private typealias Deed = @Sendable (any ManagedServer) async throws(JobFailure) -> Void
+    private typealias Deed = @Sendable (ManagedServer) async throws(JobFailure) -> Void
 
     private var startAsPrimary: Deed {
-        { server throws(JobFailure) in try await server.start(.primary, timeout: .seconds(60)) }
+        { server throws(JobFailure) in try await server.postmaster.start(.primary, timeout: .seconds(60)) }
     }
     private var startAsStandby: Deed {
-        { server throws(JobFailure) in try await server.start(.standby(.nobody), timeout: .seconds(60)) }
+        { server throws(JobFailure) in try await server.postmaster.start(.standby(.nobody), timeout: .seconds(60)) }
     }
-    private var stop: Deed { { server throws(JobFailure) in try await server.stop(.fast, by: nil) } }
+    private var stop: Deed { { server throws(JobFailure) in try await server.postmaster.stop(.fast, by: nil) } }
     private var promote: Deed {
         { [time] server throws(JobFailure) in
-            try await server.promote(TimelineClaim(own: Timeline(1), in: nil), by: time.now + .seconds(600)) {}
+            try await server.postmaster.promote(TimelineClaim(own: Timeline(1), in: nil), by: time.now + .seconds(600))
+            {}
         }
     }
 
@@ -94,7 +96,7 @@ struct ServerContract: Sendable {
     }
 
     private func state() async -> String {
-        let look = await server.look(leaderTimeline: nil, by: time.now + .seconds(10))
+        let look = await server.monitor.observe(leaderTimeline: nil, by: time.now + .seconds(10))
         switch look.status {
         case .stopped: return "stopped"
         case .running(let running): return running.isPrimary ? "primary" : "standby"

@@ -5,6 +5,7 @@ import Logging
 import PatroniConfiguration
 import PatroniCore
 import PatroniPlatform
+import PatroniPorts
 import TestSupport
 import Testing
 
@@ -17,7 +18,7 @@ import Testing
         let server = ModelServer("alpha", World())
         await server.place(.stopped, control: .shutDown)
         await server.trouble { $0.startTakes = .seconds(2) }
-        let contract = ServerContract(server: server, time: FastTime(), startTakes: .seconds(2))
+        let contract = ServerContract(server: ManagedServer(server), time: FastTime(), startTakes: .seconds(2))
         #expect(await contract.answer() == ServerContract.answers)
     }
 
@@ -27,14 +28,14 @@ import Testing
         _ = world.openStore(0, ttl: .seconds(30), loopWait: .seconds(10))
         try world.fleet.createDatabase(on: ServerID(0), at: world.now)
         let contract = ServerContract(
-            server: SimulatedServer(world: world, life: 0), time: SimulatedTime(world: world, life: 0),
+            server: ManagedServer(SimulatedServer(world: world, life: 0)), time: SimulatedTime(world: world, life: 0),
             startTakes: .milliseconds(120))
         #expect(world.perform { await contract.answer() } == ServerContract.answers)
     }
 
     @Test func `PostgreSQL`() async throws {
         let lab = try await OwnPostgres()
-        let contract = ServerContract(server: lab.database, time: SystemTime(), startTakes: .seconds(2))
+        let contract = ServerContract(server: ManagedServer(lab.database), time: SystemTime(), startTakes: .seconds(2))
         let found = await contract.answer()
         await lab.remove()
         #expect(found == ServerContract.answers)

@@ -27,7 +27,7 @@ import Testing
     @Test func `what ALTER SYSTEM has changed waits for a restart after a reload, and no longer`() async throws {
         let lab = try await OwnPostgres()
         let (database, cluster) = (lab.database, ClusterSettings())
-        func pending() async -> JSONObject { await database.look(leaderTimeline: nil, by: soon).pendingRestart }
+        func pending() async -> JSONObject { await database.observe(leaderTimeline: nil, by: soon).pendingRestart }
         try await database.start(.primary, timeout: .seconds(100))
         let connection = try await database.workConnection(by: soon)
         _ = try await connection.query("ALTER SYSTEM SET shared_buffers = '64MB'", by: soon)

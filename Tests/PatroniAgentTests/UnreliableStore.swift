@@ -126,6 +126,9 @@ final class UnreliableStore: ConfigurationStore {
     {
         await write(deadline) { await store.writeHistory(history, over: last, by: deadline) }
     }
+    func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
+        .unknown(StoreFailure(.unavailable, "\(kind) keeps no plans of upgrades"))
+    }
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         await write(deadline) { await store.writeFailsafe(members, by: deadline) }
     }

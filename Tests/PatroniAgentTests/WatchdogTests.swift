@@ -31,14 +31,18 @@ private struct Countdown {
 /// The agents of a ``Rig`` have no `watchdog` section: what the test says counts.
 private struct Leashed: LeaseGuard {
     let dog: WatchdogGuard
-    let settings: WatchdogSettings
+    /// If nil, the settings of the agent apply.
+    let settings: WatchdogSettings?
 
     var obstacle: String? { get async { await dog.obstacle } }
     var defect: String? { dog.defect }
     func allowWrites(until end: Moment?) {}
     func leads(until end: Moment?) { dog.leads(until: end) }
     func newStrike() -> GuardStrike? { nil }
-    func follow(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) { dog.follow(settings, cluster) }
+    func holdsWrites(from moment: Moment?) {}
+    var hasFencer: Bool { false }
+    var summary: String? { nil }
+    func follow(_ watchdog: WatchdogSettings, _ cluster: ClusterSettings) { dog.follow(settings ?? watchdog, cluster) }
 }
 
 @Suite("Watchdog") struct WatchdogTests {
@@ -200,7 +204,9 @@ private struct Leashed: LeaseGuard {
         var settings = WatchdogSettings()
         (settings.mode, settings.device) = (.automatic, "\(directory)/none")
         let dog = WatchdogGuard(settings, ClusterSettings(), time: rig.time, log: Self.log)
-        let (alpha, beta) = (try await rig.member("alpha", leaseGuard: dog), try await rig.member("beta"))
+        let (alpha, beta) = (
+            try await rig.member("alpha", leaseGuard: Leashed(dog: dog, settings: nil)), try await rig.member("beta")
+        )
         try await rig.running(alpha, beta) {
             try await rig.settled(alpha, beta)
             settings.mode = .required

@@ -20,6 +20,8 @@ final class ScriptedTerminal: Terminal {
     init(_ lines: [String]) { state = Mutex((lines, "", "")) }
 
     var isScreen: Bool { false }
+    var isInteractive: Bool { false }
+    var hasFailedToWrite: Bool { false }
     var output: String { state.withLock { $0.output } }
     var complaints: String { state.withLock { $0.complaints } }
 

@@ -16,6 +16,7 @@ import Testing
 private struct InteractiveTerminal: Terminal {
     let script: ScriptedTerminal
     var isScreen: Bool { false }
+    var hasFailedToWrite: Bool { false }
     var isInteractive: Bool { true }
     func write(_ text: String) { script.write(text) }
     func complain(_ text: String) { script.complain(text) }

@@ -50,7 +50,7 @@ import Testing
             #expect(try await two.value("SELECT n FROM t") == "1")
             #expect(try await two.value("SELECT pg_is_in_recovery()") == "t")
             try await eventually("the new timeline") {
-                await database.look(leaderTimeline: nil, by: soon()).beginning?.reason == "at restore point \"good\""
+                await database.observe(leaderTimeline: nil, by: soon()).beginning?.reason == "at restore point \"good\""
             }
 
             try await database.stop(.fast, by: nil)

@@ -33,7 +33,7 @@ import Testing
             try await two.startFollowing(one)
             let standby = try await two.database()
             try await eventually("the standby to report that it is streaming") {
-                await standby.look(leaderTimeline: nil, by: soon()).status.running?.isStreaming == true
+                await standby.observe(leaderTimeline: nil, by: soon()).status.running?.isStreaming == true
             }
 
             let connection = try await standby.workConnection(by: soon())

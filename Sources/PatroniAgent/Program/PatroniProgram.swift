@@ -157,7 +157,7 @@ struct PatroniProgram: Sendable {
         let citus = try citusPart(database)
         var parts = Agent.Parts(
             time: time, store: HomeSeekingStore(store, of: local, time: time, logger: Logger(label: "patroni.dcs")),
-            server: database, members: members, callbacks: database.callbacks,
+            server: ManagedServer(database), members: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: RealHost(
                 reports: reports, access: .init(store: store, groups: citus?.groups, members: members)))

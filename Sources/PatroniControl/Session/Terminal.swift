@@ -25,8 +25,6 @@ protocol Terminal: Sendable {
 }
 
 extension Terminal {
-    var isInteractive: Bool { false }
-    var hasFailedToWrite: Bool { false }
     func readSecret() async -> String? { await readLine() }
     func show(table: String) { write(table) }
 

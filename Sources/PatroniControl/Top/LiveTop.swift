@@ -133,6 +133,8 @@ final class QuietTerminal: Terminal {
     init(answers: [String] = []) { state = Mutex((answers, "")) }
 
     var isScreen: Bool { false }
+    var isInteractive: Bool { false }
+    var hasFailedToWrite: Bool { false }
 
     /// Without empty lines at both ends.
     var lines: [String] {

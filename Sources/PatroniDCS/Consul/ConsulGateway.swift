@@ -56,6 +56,10 @@ actor ConsulGateway: StoreGateway {
 
     func candidates(isAgain: Bool, by deadline: Moment) -> [Endpoint] { [settings.endpoint] }
 
+    // Consul is reached through a single endpoint, so there is no server order to update.
+    func prefer(_ server: Endpoint) {}
+    func doubtServers() {}
+
     /// Consul's refusals (404, 409) are answers too.
     func call(
         _ call: ConsulCall, isUrgent: Bool = true, by deadline: Moment

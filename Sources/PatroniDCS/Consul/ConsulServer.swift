@@ -12,6 +12,10 @@ import Synchronization
 /// The keys that Patroni has in Consul, under the same locks.
 final class ConsulServer: KeyServer {
     let kind = "consul"
+    let abilities = StoreAbilities.transactions
+    let provesCopies = false
+    /// Constant, because this backend does not track the leader of its servers.
+    let term = 0
     let gateway: ConsulGateway
     let service: ConsulService?
     private let path: ClusterPath

@@ -14,6 +14,9 @@ import Synchronization
 /// belong together are written one after the other.
 final class Etcd2Server: KeyServer {
     let kind = "etcd"
+    let provesCopies = false
+    /// Constant, because this backend does not track the leader of its servers.
+    let term = 0
     let abilities: StoreAbilities = []
     let gateway: Etcd2Gateway
     private let path: ClusterPath

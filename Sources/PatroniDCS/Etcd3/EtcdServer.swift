@@ -9,6 +9,7 @@ import PatroniPorts
 /// The servers of an etcd cluster, through their JSON gateway.
 struct EtcdServer: KeyServer {
     let kind = "etcd3"
+    let abilities = StoreAbilities.transactions
     let gateway: EtcdGateway
     let path: ClusterPath
     let logger: Logger

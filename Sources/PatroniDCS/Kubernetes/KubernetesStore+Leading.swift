@@ -160,6 +160,11 @@ extension KubernetesStore {
         return outcome
     }
 
+    /// Always fails, because major upgrades by the agent are not supported on Kubernetes.
+    func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
+        .unknown(StoreFailure(.unavailable, "\(kind) keeps no plans of upgrades"))
+    }
+
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         let value = FailsafeMap.json(members)
         if let lock, let text = lock.annotations["failsafe"], (try? JSON.parse(text)) == .object(value) {

@@ -24,9 +24,6 @@ protocol StoreGateway: Actor {
 }
 
 extension StoreGateway {
-    func prefer(_ server: Server) {}
-    func doubtServers() {}
-
     /// Asks server after server until one answers. The failure is the most telling one; whether the request was carried out is
     /// not known then.
     func repeating<Answer: Sendable>(

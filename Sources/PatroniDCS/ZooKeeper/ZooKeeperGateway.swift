@@ -162,6 +162,10 @@ actor ZooKeeperGateway: StoreGateway {
         return try await ZooKeeperConnection.open(line, session, ttl: ttl, settings, by: deadline)
     }
 
+    // The outcome of a request does not change the order of the ZooKeeper servers.
+    func prefer(_ server: Endpoint) {}
+    func doubtServers() {}
+
     /// The servers as Exhibitor names them now, or as they are configured.
     func candidates(isAgain: Bool, by deadline: Moment) async throws(RequestFailure) -> [Endpoint] {
         if let exhibitor, let found = await exhibitor.servers(by: deadline), found != servers {

@@ -8,6 +8,10 @@ import PatroniPorts
 
 final class ZooKeeperServer: KeyServer {
     let kind = "zookeeper"
+    let abilities = StoreAbilities.transactions
+    let provesCopies = false
+    /// Constant, because this backend does not track the leader of its servers.
+    let term = 0
     let gateway: ZooKeeperGateway
     private let time: any TimeSource
     /// The cluster's own node, without a slash behind it.

@@ -43,10 +43,6 @@ package protocol KeyServer: Sendable {
 }
 
 extension KeyServer {
-    package var abilities: StoreAbilities { .transactions }
-    package var term: Int { get async { 0 } }
-    package var provesCopies: Bool { false }
-
     /// For stores that can only be asked for all keys.
     package func glance(
         after revision: Int64, isUrgent: Bool, by deadline: Moment

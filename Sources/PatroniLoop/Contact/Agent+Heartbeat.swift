@@ -163,7 +163,9 @@ extension Agent {
     private func endPromotion() async {
         guard jobs.begin(.endOfPromotion) else { return }
         log.error("neither enough standbys nor the store answer, so another member may lead soon: ending the promotion")
-        do throws(JobFailure) { try await parts.server.stop(.immediate, by: now + Self.immediateLimit) } catch {
+        do throws(JobFailure) {
+            try await parts.server.postmaster.stop(.immediate, by: now + Self.immediateLimit)
+        } catch {
             log.error("PostgreSQL could not be stopped: \(error)")
         }
         jobs.end(.endOfPromotion)
@@ -179,7 +181,7 @@ extension Agent {
         }
         contact.hold.serverEnded()
         limitWrites(since: lease)
-        try await parts.server.start(.primary, timeout: timeout)
+        try await parts.server.postmaster.start(.primary, timeout: timeout)
         guard contact.hold.since != nil else { return }
         contact.hold.repeatOrder()
         await tellServer()
@@ -193,8 +195,8 @@ extension Agent {
         while let isToStand = contact.hold.nextOrder {
             if isToStand {
                 contact.hold.markSuspended()
-                await parts.server.hold()
-            } else if await parts.server.goOn(before: lease.limitForTasks.end) {
+                await parts.server.postmaster.suspend()
+            } else if await parts.server.postmaster.resume(before: lease.limitForTasks.end) {
                 contact.hold.markResumed(at: now)
             } else {
                 // The lease is over. Another member may lead, and then this server is ended without going on.
@@ -292,7 +294,7 @@ extension Agent {
         guard let leader = contact.silence.leader, let member = knownMember(leader), jobs.begin(.serverQuestion)
         else { return }
         Task {
-            let isAlive = await parts.server.answers(member, by: now + Heartbeat.promise / 2)
+            let isAlive = await parts.server.monitor.isReachable(member, by: now + Heartbeat.promise / 2)
             jobs.end(.serverQuestion)
             contact.silence.learn(isServerAlive: isAlive, at: now)
             noticeSilence()

@@ -27,7 +27,7 @@ extension Agent {
         if let problem = await parts.host.keep(seal, of: me, in: directory, by: deadline, time: parts.time) {
             return log.error("the seal could not be kept, so it doesn't count: \(problem)")
         }
-        do throws(JobFailure) { try await parts.server.endReceiver(by: now + .seconds(1)) } catch {
+        do throws(JobFailure) { try await parts.server.replication.stopReceiver(by: now + .seconds(1)) } catch {
             return log.error("the WAL receiver could not be ended, so the seal doesn't count: \(error)")
         }
         contact.sealed(at: now)

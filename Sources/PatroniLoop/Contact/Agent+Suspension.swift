@@ -19,7 +19,8 @@ extension Agent {
     /// Any program of the same user can send SIGCONT.
     func repeatSuspensionIfNeeded() async {
         let since = contact.hold.since
-        guard contact.hold.beginCheck(at: now), await parts.server.hasRunningProcesses(), contact.hold.since == since,
+        guard contact.hold.beginCheck(at: now), await parts.server.postmaster.hasRunningProcesses(),
+            contact.hold.since == since,
             contact.hold.isOrdered, job?.job.isDemotion != true
         else { return }
         contact.hold.repeatOrder()
@@ -33,7 +34,9 @@ extension Agent {
         guard contact.hold.standsStill, settings.isPaused else { return }
         log.warning(
             "stopping PostgreSQL before the agent exits: it is suspended, and another member might be the leader")
-        do throws(JobFailure) { try await parts.server.stop(.immediate, by: now + Self.immediateLimit) } catch {
+        do throws(JobFailure) {
+            try await parts.server.postmaster.stop(.immediate, by: now + Self.immediateLimit)
+        } catch {
             log.error("could not stop the suspended PostgreSQL: \(error)")
         }
     }

@@ -22,7 +22,7 @@ extension Agent {
 
     /// Stops PostgreSQL, then releases the key. A server that hangs is killed, so that the next primary need not wait for it.
     func endAndLetGo() async throws(JobFailure) {
-        try await parts.server.stop(.immediate, by: now + Self.immediateLimit)
+        try await parts.server.postmaster.stop(.immediate, by: now + Self.immediateLimit)
         await releaseKey(position: nil)
     }
 
@@ -41,17 +41,17 @@ extension Agent {
             end = max(until - .seconds(1), patience + .milliseconds(500))
         }
         do throws(JobFailure) {
-            try await parts.server.stop(mode, by: patience)
+            try await parts.server.postmaster.stop(mode, by: patience)
         } catch {
             log.error("PostgreSQL did not stop in time, stopping it the hard way: \(error)")
-            try await parts.server.stop(.immediate, by: max(end, now + .milliseconds(500)))
+            try await parts.server.postmaster.stop(.immediate, by: max(end, now + .milliseconds(500)))
         }
     }
 
     /// The other site continues from this primary's last WAL record, so it must receive it: by streaming, or from the archive
     /// (HA-144, HA-407).
     private func demoteToStandbyCluster() async throws(JobFailure) {
-        let isArchiving = await parts.server.isArchiving(by: now + .seconds(5))
+        let isArchiving = await parts.server.archiver.isArchiving(by: now + .seconds(5))
         let ending = await stopAndHandOver(
             observation(of: cluster, job: nil), purpose: .becomingStandby(isArchiving: isArchiving))
         if case .stopFailed(let why) = ending { throw JobFailure(why) }
@@ -59,7 +59,7 @@ extension Agent {
             return log.info("Not archiving latest checkpoint WAL file. Archiving is not configured.")
         }
         do throws(JobFailure) {
-            try await parts.server.archiveShutdownSegment(by: now + .seconds(60))
+            try await parts.server.archiver.archiveShutdownSegment(by: now + .seconds(60))
         } catch { log.error("Failed to archive WAL file with the shutdown checkpoint: \(error)") }
     }
 
@@ -77,7 +77,7 @@ extension Agent {
         let server = parts.server
         let deadline = now + settings.ttl
         let work = Task { () -> JobFailure? in
-            do throws(JobFailure) { try await server.checkpoint(by: deadline) } catch { return error }
+            do throws(JobFailure) { try await server.postmaster.checkpoint(by: deadline) } catch { return error }
             return nil
         }
         defer { work.cancel() }

@@ -9,10 +9,10 @@ extension Agent {
         await askForRelease()
         defer { synchronous.asksForRelease(false) }
         if let why = await reasonToKeepData(source) { throw JobFailure(why) }
-        try await parts.server.stop(.immediate, by: now + settings.retryTimeout)
-        await parts.server.keepLoss(
+        try await parts.server.postmaster.stop(.immediate, by: now + settings.retryTimeout)
+        await parts.server.lostWAL.preserveLostWAL(
             comparedWith: source == .remote ? upstream(.remote) : Upstream(member: cluster?.leaderMember))
-        try await parts.server.removeDataDirectory()
+        try await parts.server.bootstrapper.removeDataDirectory()
     }
 
     /// Checked when the request arrives, so that the operator hears the reason. The job checks again.
@@ -48,7 +48,7 @@ extension Agent {
         if leader == me { return "this member leads" }
         if seen.sync.leader?.matches(me) == true { return "\(leader) has not taken over in /sync yet" }
         guard let member = seen.member(copied) else { return "\(copied) is not in the store any more" }
-        let isAlive = await parts.server.answers(member, by: now + Self.lookLimit)
+        let isAlive = await parts.server.monitor.isReachable(member, by: now + Self.lookLimit)
         return isAlive ? nil : "\(copied) gives no sign of life"
     }
 }

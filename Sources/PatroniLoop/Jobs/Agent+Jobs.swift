@@ -96,7 +96,7 @@ extension Agent {
                 _ = try await programsOfNewVersion()
                 try await empty(for: .leader(leader.name))
                 try await followUpgrade()
-                try await parts.server.cloneByBaseBackup(of: leader)
+                try await parts.server.bootstrapper.cloneByBaseBackup(of: leader)
             case .checkDivergence(let leader): return try await compare(with: leader)
             case .rewind(let leader): return try await rewind(from: leader)
             case .copySlots(let names, let leader): try await copySlots(names, from: leader)
@@ -111,13 +111,13 @@ extension Agent {
 
     private func bootstrap() async throws(JobFailure) {
         guard let settings = local.bootstrap else { throw JobFailure("there is no bootstrap section") }
-        try await parts.server.bootstrap(settings)
+        try await parts.server.bootstrapper.bootstrap(settings)
     }
 
     private func bootstrapStandbyLeader() async throws(JobFailure) {
         let remote = try remote()
-        try await parts.server.clone(from: remote)
-        try await parts.server.start(
+        try await parts.server.bootstrapper.clone(from: remote)
+        try await parts.server.postmaster.start(
             .standby(.remote(remote)), timeout: local.postgres.startTimeout)
     }
 
@@ -132,11 +132,11 @@ extension Agent {
     private func clone(from source: CloneSource) async throws(JobFailure) {
         try await followUpgrade()
         switch source {
-        case .noLeader: try await parts.server.clone(from: nil)
-        case .remote: try await parts.server.clone(from: try remote())
+        case .noLeader: try await parts.server.bootstrapper.clone(from: nil)
+        case .remote: try await parts.server.bootstrapper.clone(from: try remote())
         case .leader(let name), .replica(let name):
             let member = try member(name)
-            try await parts.server.clone(from: member)
+            try await parts.server.bootstrapper.clone(from: member)
         }
     }
 
@@ -149,7 +149,7 @@ extension Agent {
             synchronous.giveTime(until: now + settings.loopWait)
             await parts.callbacks.started(as: .primary)
         case .standby(let target):
-            try await parts.server.start(.standby(upstream(target)), timeout: local.postgres.startTimeout)
+            try await parts.server.postmaster.start(.standby(upstream(target)), timeout: local.postgres.startTimeout)
             serverSight.receiver.begin()
             if wasDemoted {
                 await parts.callbacks.roleChanged(to: .replica)
@@ -158,7 +158,7 @@ extension Agent {
             }
         case .standbyLeader:
             let isNews = serverSight.isAnnounced && memory.role != .standbyLeader
-            try await parts.server.start(
+            try await parts.server.postmaster.start(
                 .standby(.remote(try remote())), timeout: local.postgres.startTimeout)
             serverSight.receiver.begin()
             if isNews {
@@ -181,7 +181,7 @@ extension Agent {
         Task {
             while look.awaitsCheckpoint, !hasEnded {
                 do throws(JobFailure) {
-                    try await parts.server.checkpoint(by: now + .seconds(600))
+                    try await parts.server.postmaster.checkpoint(by: now + .seconds(600))
                     break
                 } catch {
                     log.warning("checkpoint after promotion failed: \(error)")
@@ -205,11 +205,11 @@ extension Agent {
         let upstream = wasPrimary ? nil : upstream(situation.followTarget)
         let leads = wasPrimary && lease.isValid(at: now)
         if leads { await holdClients() }
-        try await parts.server.stop(.fast, by: nil)
+        try await parts.server.postmaster.stop(.fast, by: nil)
         if wasPrimary { try mayLead() }
         let limit = timeout ?? settings.primaryStartTimeout
         if let upstream {
-            try await parts.server.start(.standby(upstream), timeout: limit)
+            try await parts.server.postmaster.start(.standby(upstream), timeout: limit)
         } else {
             try await startPrimary(timeout: limit)
         }
@@ -224,7 +224,7 @@ extension Agent {
     private func compareBeforeStart() async throws(JobFailure) {
         guard memory.role == .primary || memory.role == .demoted, let leader = cluster?.leaderMember, leader.name != me
         else { return }
-        switch await parts.server.divergence(from: leader) {
+        switch await parts.server.rewinder.divergence(from: leader) {
         // What can't be found out, as of a copy that was never started, shows when streaming begins.
         case .none, .unknown: return
         case .unchecked, .diverged, .rewindFailed, .needsCopy:
@@ -239,14 +239,14 @@ extension Agent {
         let upstream = upstream(Situation(observation(of: cluster, job: job), memory).followTarget)
         await askForRelease()
         defer { synchronous.asksForRelease(false) }
-        try await parts.server.copySlots(names, from: member, following: upstream)
+        try await parts.server.slots.copySlots(names, from: member, following: upstream)
         serverSight.receiver.begin()
         await parts.callbacks.restarted(as: .replica)
     }
 
     /// The role stays, so callbacks hear of a reload or a restart (HA-305, HA-306).
     private func follow(_ target: FollowTarget, restart: Bool) async throws(JobFailure) {
-        try await parts.server.follow(upstream(target), restart: restart)
+        try await parts.server.replication.follow(upstream(target), restart: restart)
         if restart {
             await parts.callbacks.restarted(as: memory.role)
         } else {
@@ -263,10 +263,10 @@ extension Agent {
 
     private func compare(with source: HistorySource) async throws(JobFailure) -> JobOutcome {
         guard case .member(let leader) = source else {
-            return .divergence(await parts.server.divergence(from: try remote()))
+            return .divergence(await parts.server.rewinder.divergence(from: try remote()))
         }
         let member = try member(leader)
-        return .divergence(await parts.server.divergence(from: member))
+        return .divergence(await parts.server.rewinder.divergence(from: member))
     }
 
     private func rewind(from source: HistorySource) async throws(JobFailure) -> JobOutcome {
@@ -275,7 +275,7 @@ extension Agent {
             log.warning("pg_rewind will be tried again: \(source) is not in the store just now")
             return .cancelled
         }
-        do throws(JobFailure) { try await parts.server.stop(.fast, by: now + .seconds(60)) } catch {
+        do throws(JobFailure) { try await parts.server.postmaster.stop(.fast, by: now + .seconds(60)) } catch {
             // Not reported as a failure of pg_rewind: that could cost the data directory (HA-245).
             log.warning("no pg_rewind yet: \(error)")
             return .cancelled
@@ -293,8 +293,8 @@ extension Agent {
     private func rewind(from upstream: Upstream) async -> RewindOutcome {
         switch upstream {
         case .nobody: .cancelled
-        case .member(let member): await parts.server.rewind(from: member)
-        case .remote(let remote): await parts.server.rewind(from: remote)
+        case .member(let member): await parts.server.rewinder.rewind(from: member)
+        case .remote(let remote): await parts.server.rewinder.rewind(from: remote)
         }
     }
 }

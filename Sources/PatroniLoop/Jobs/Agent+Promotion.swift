@@ -41,7 +41,9 @@ extension Agent {
         case .claimTimeline: return await claimTimeline()
         case .promote(let claim): return await promoteServer(claim)
         case .stopServer:
-            do throws(JobFailure) { try await parts.server.stop(.immediate, by: now + Self.immediateLimit) } catch {
+            do throws(JobFailure) {
+                try await parts.server.postmaster.stop(.immediate, by: now + Self.immediateLimit)
+            } catch {
                 log.error("PostgreSQL was not promoted in time, and could not be stopped: \(error)")
                 return .serverNotStopped(error.explanation)
             }
@@ -97,12 +99,12 @@ extension Agent {
         do throws(JobFailure) {
             // In strict mode the promotion cannot proceed without the names, so a slow server gets more time.
             let timeout = settings.isSynchronousModeStrict ? max(settings.retryTimeout, Self.lookLimit) : Self.lookLimit
-            try await parts.server.setSynchronousNames(.managed(names.text), by: now + timeout)
+            try await parts.server.synchronous.setSynchronousNames(.managed(names.text), by: now + timeout)
         } catch {
             log.error("synchronous_standby_names could not be set: \(error)")
             synchronous.steps.namesWereNotSet()
             // The configuration of a standby that was found running cannot be written until its upstream has been set once.
-            if settings.isSynchronousModeStrict { try? await parts.server.follow(.nobody, restart: false) }
+            if settings.isSynchronousModeStrict { try? await parts.server.replication.follow(.nobody, restart: false) }
             return .namesNotSet(error.explanation)
         }
         synchronous.steps.namesWereSet(names)
@@ -138,7 +140,7 @@ extension Agent {
         tellCoordinator(.beforePromote)
         do throws(JobFailure) {
             // PostgreSQL first replays the WAL that it has received. The rules watch that, and know of other candidates.
-            try await parts.server.promote(claim, by: now + Self.noLimit) { await self.promotionIsTold() }
+            try await parts.server.postmaster.promote(claim, by: now + Self.noLimit) { await self.promotionIsTold() }
         } catch {
             // Logged here: the key is released next, which calls this task off.
             if !Permission.current.isCalledOff { log.error("PostgreSQL was not promoted: \(error)") }

@@ -77,7 +77,7 @@ extension Agent {
 
     private func stop(_ mode: StopMode, by deadline: Moment?, _ stopped: Stopped) async {
         do throws(JobFailure) {
-            try await parts.server.stop(mode, by: deadline)
+            try await parts.server.postmaster.stop(mode, by: deadline)
             stopped.give(.success(()))
         } catch { stopped.give(.failure(error)) }
     }
@@ -91,11 +91,11 @@ extension Agent {
         var isHard = false
         while true {
             switch stopped.given {
-            case .success: return .serverStopped(await parts.server.shutdownCheckpoint(by: now + .seconds(2)))
+            case .success: return .serverStopped(await parts.server.monitor.shutdownCheckpoint(by: now + .seconds(2)))
             case .failure(let failure): return .stopFailed(failure.explanation)
             case nil: break
             }
-            if reported == nil, let checkpoint = await parts.server.shutdownCheckpoint(by: now + .seconds(2)) {
+            if reported == nil, let checkpoint = await parts.server.monitor.shutdownCheckpoint(by: now + .seconds(2)) {
                 return .checkpointWritten(checkpoint, at: now)
             }
             if let end, now >= end { return .nothingYet }

@@ -8,7 +8,7 @@ extension Agent {
     /// A loss that an earlier agent has found causes no notification; the REST API still tells it.
     func recallLoss() {
         Task {
-            let found = await parts.server.losses(by: now + .seconds(10)).first
+            let found = await parts.server.lostWAL.losses(by: now + .seconds(10)).first
             if journal.loss == nil { journal.loss = found }
         }
     }
@@ -22,7 +22,7 @@ extension Agent {
         guard jobs.begin(.losses) else { return }
         let began = parts.time.wallTime + (.zero - took - .seconds(1))
         Task {
-            let found = await parts.server.losses(by: now + .seconds(10)).first
+            let found = await parts.server.lostWAL.losses(by: now + .seconds(10)).first
             jobs.end(.losses)
             guard let found, found != journal.loss else { return }
             let isNews = found.at >= began && journal.loss?.isSame(as: found) != true

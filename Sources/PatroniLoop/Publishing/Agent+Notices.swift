@@ -30,7 +30,7 @@ extension Agent {
         let pause = journal.watch.seesBlockedWrites ? settings.loopWait / 2 : settings.ttl
         guard journal.isWriteTrialDue(at: now, every: pause), jobs.begin(.writeTrial) else { return }
         Task {
-            let report = await parts.server.tryWriting(.looking, by: now + WriteTrialKind.looking.limit)
+            let report = await parts.server.monitor.probeWrite(.looking, by: now + WriteTrialKind.looking.limit)
             self.hasLookedAtWrites(report)
         }
     }

@@ -177,7 +177,7 @@ extension Agent {
             isLeader: cluster.leader?.name == me,
             mayCleanHorizons: !cluster.isUnlocked && (cluster.leader?.name != me || look.status.isPrimary))
         Task {
-            await parts.server.arrangeSlots(wishes, by: now + .seconds(5))
+            await parts.server.slots.reconcileSlots(wishes, by: now + .seconds(5))
             jobs.end(.slots)
         }
     }

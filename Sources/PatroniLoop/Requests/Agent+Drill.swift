@@ -22,7 +22,7 @@ extension Agent {
             "failover drill: PostgreSQL is ended as in a crash, and this member is silent until another one leads")
         record(.requested(.demote(.immediateWithoutKey)))
         giveLeaseUp()
-        do throws(JobFailure) { try await parts.server.stop(.immediate, by: now + .seconds(1)) } catch {
+        do throws(JobFailure) { try await parts.server.postmaster.stop(.immediate, by: now + .seconds(1)) } catch {
             return "PostgreSQL could not be ended: \(error)"
         }
         requests.stayAway(until: now + settings.ttl + Self.drillPatience)

@@ -20,19 +20,19 @@ package struct AgentBackend: APIBackend {
     /// Goes past the agent: however many clients ask, the loop is not slowed down.
     package func readServer() async -> ServerReading {
         let timeline = parts.status.current.cluster?.leaderMember?.timeline
-        return await parts.server.read(leaderTimeline: timeline, by: parts.time.now + Agent.lookLimit)
+        return await parts.server.monitor.read(leaderTimeline: timeline, by: parts.time.now + Agent.lookLimit)
     }
 
     package func tryWriting(_ kind: WriteTrialKind) async -> WriteReport? {
-        await parts.server.tryWriting(kind, by: parts.time.now + kind.limit)
+        await parts.server.monitor.probeWrite(kind, by: parts.time.now + kind.limit)
     }
 
     package func flightLog() async -> FlightLog { await agent.journal.flight }
 
-    package func losses() async -> [LostTail] { await parts.server.losses(by: parts.time.now + .seconds(5)) }
+    package func losses() async -> [LostTail] { await parts.server.lostWAL.losses(by: parts.time.now + .seconds(5)) }
 
     package func lostChanges() async -> [LostChanges] {
-        await parts.server.lostChanges(by: parts.time.now + .seconds(50))
+        await parts.server.lostWAL.lostChanges(by: parts.time.now + .seconds(50))
     }
 
     package func explain(_ setting: String) async -> SettingExplanation? {
@@ -43,7 +43,8 @@ package struct AgentBackend: APIBackend {
         sources.inUse = keeper.tree
         sources.stored = await agent.cluster?.configuration?.values
         if let parameter = SettingExplanation.parameter(setting) {
-            sources.running = await parts.server.parameter(parameter, by: parts.time.now + Agent.lookLimit)
+            sources.running = await parts.server.configuration.parameter(
+                parameter, by: parts.time.now + Agent.lookLimit)
         }
         return SettingExplanation(setting, sources)
     }

@@ -18,7 +18,7 @@ extension Agent {
             jobs.begin(.reminder)
         else { return }
         Task {
-            await parts.server.nudge()
+            await parts.server.replication.wakeReceiver()
             await parts.time.sleep(until: now + .milliseconds(300))
             jobs.end(.reminder)
             wakeUps.wake(.receiver)
@@ -32,7 +32,7 @@ extension Agent {
         else { return }
         let upstream = upstream(Situation(observation(of: cluster, job: nil), memory).followTarget)
         Task {
-            let found = await parts.server.streamObstacle(from: upstream, by: now + .seconds(5))
+            let found = await parts.server.replication.streamObstacle(from: upstream, by: now + .seconds(5))
             jobs.end(.upstreamQuestion)
             if serverSight.receiver.learn(found) { wakeUps.wake(.receiver) }
         }

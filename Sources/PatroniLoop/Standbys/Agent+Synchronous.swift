@@ -71,7 +71,7 @@ extension Agent {
                 return await giveNamesBack() ? nil : .seconds(1)
             }
             if settings.isSynchronous, contact.allowance.successors.isExposed { return .milliseconds(100) }
-            guard let status = await parts.server.synchronousStatus(by: now + Self.lookLimit) else {
+            guard let status = await parts.server.synchronous.synchronousStatus(by: now + Self.lookLimit) else {
                 return retryPause
             }
             let view = SynchronousReplication.View(
@@ -153,7 +153,7 @@ extension Agent {
         let isNew = synchronous.isNews(names)
         if isNew { log(names) }
         do throws(JobFailure) {
-            try await parts.server.setSynchronousNames(.managed(names.text), by: now + Self.lookLimit)
+            try await parts.server.synchronous.setSynchronousNames(.managed(names.text), by: now + Self.lookLimit)
         } catch {
             synchronous.steps.namesWereNotSet()
             log.log(level: isNew ? .warning : .debug, "synchronous_standby_names is not in force yet: \(error)")
@@ -179,7 +179,7 @@ extension Agent {
             names = .managed(settings.isPaused ? nil : terms.firstNames.text)
         }
         do throws(JobFailure) {
-            try await parts.server.setSynchronousNames(names, by: now + Self.lookLimit)
+            try await parts.server.synchronous.setSynchronousNames(names, by: now + Self.lookLimit)
             synchronous.steps.isReady = names.isSomebody
         } catch { log.debug("this standby is not ready to let commits wait: \(error)") }
     }
@@ -203,7 +203,7 @@ extension Agent {
     func giveNamesBack() async -> Bool {
         synchronous.forgetNames()
         do throws(JobFailure) {
-            try await parts.server.setSynchronousNames(.configured, by: now + Self.lookLimit)
+            try await parts.server.synchronous.setSynchronousNames(.configured, by: now + Self.lookLimit)
             synchronous.startAnew()
             return true
         } catch {
@@ -220,7 +220,7 @@ extension Agent {
         guard settings.managesSynchronousStandbys else { return }
         let names = await settledSync().map(namesNeeded) ?? namesOfEverybody
         do throws(JobFailure) {
-            try await parts.server.setSynchronousNames(.managed(names.text), by: now + Self.lookLimit)
+            try await parts.server.synchronous.setSynchronousNames(.managed(names.text), by: now + Self.lookLimit)
         } catch { log.error("synchronous_standby_names could not be prepared: \(error)") }
     }
 

@@ -20,7 +20,7 @@ extension Agent {
             return .done(action)
         case .leaveUpstream:
             log.info("\(reason.text(me))")
-            do throws(JobFailure) { try await parts.server.endReceiver(by: now + .seconds(1)) } catch {
+            do throws(JobFailure) { try await parts.server.replication.stopReceiver(by: now + .seconds(1)) } catch {
                 log.error("the WAL receiver could not be ended, so this member's vote doesn't count: \(error)")
             }
             return .done(action)
@@ -37,7 +37,7 @@ extension Agent {
         case .cancelInitialize:
             log.critical("\(reason.text(me))")
             let outcome = await parts.store.cancelInitialize(by: storeDeadline())
-            await parts.server.setAsideFailedBootstrap()
+            await parts.server.bootstrapper.setAsideFailedBootstrap()
             return .written(action, outcome)
         case .restoreConfiguration:
             return .written(
@@ -52,7 +52,7 @@ extension Agent {
         case .resumeReplay:
             let (server, deadline) = (parts.server, now + Self.lookLimit)
             _ = await abandoning(by: deadline + Self.lookGrace, time: parts.time) {
-                await server.resumeReplay(by: deadline)
+                await server.replication.resumeReplay(by: deadline)
             }
             return .done(action)
         case .begin(let job):
@@ -172,7 +172,7 @@ extension Agent {
     private func recordHistory() async {
         let stored = cluster?.history
         guard let timeline = look.status.running?.timeline,
-            var history = await parts.server.history(of: timeline, by: now + Self.lookLimit)
+            var history = await parts.server.monitor.history(of: timeline, by: now + Self.lookLimit)
         else { return }
         history.enrich(from: stored, leader: me, isOurs: memory.ownTimeline == .begun(timeline))
         history.reach(timeline)

@@ -74,7 +74,7 @@ extension Agent {
         serverSight.see(await looked, since: began)
         checkForDuplicates()
         if look.directory == .empty {
-            serverSight.mayClone(withoutLeader: await parts.server.canCloneWithoutLeader())
+            serverSight.mayClone(withoutLeader: await parts.server.bootstrapper.canCloneWithoutLeader())
         }
         serverSight.receiver.look(look.status, at: now)
         if !serverSight.isAnnounced, job == nil, memory.bootstrap == .notOurs, let running = look.status.running {
@@ -104,7 +104,7 @@ extension Agent {
         let timeline = cluster?.leaderMember?.timeline
         let looking = PendingAnswer<ServerLook>()
         Task { [server = parts.server] in
-            looking.give(await server.look(leaderTimeline: timeline, by: deadline))
+            looking.give(await server.monitor.observe(leaderTimeline: timeline, by: deadline))
         }
         serverSight.begin(looking)
         guard let found = await looking.value(by: deadline + Self.lookGrace, time: parts.time) else { return silence }
@@ -182,11 +182,11 @@ extension Agent {
         case .whoHears(let leader, let names):
             let members = names.compactMap(knownMember)
             return .hearing(await parts.members.whoHears(leader, among: members, by: now + .milliseconds(500)))
-        case .liveness: return .liveness(await parts.server.checkLiveness(by: now + .milliseconds(800)))
+        case .liveness: return .liveness(await parts.server.monitor.checkLiveness(by: now + .milliseconds(800)))
         case .upstream(let target):
             let (server, upstream, deadline) = (parts.server, upstream(target), now + Self.lookLimit)
             let found = await abandoning(by: deadline + Self.lookGrace, time: parts.time) {
-                await server.compare(with: upstream, by: deadline)
+                await server.replication.compare(with: upstream, by: deadline)
             }
             return .upstream(found ?? .asWanted)
         }

@@ -12,7 +12,7 @@ extension Agent {
 
     package func rehearseUpgrade(_ question: UpgradeQuestion) async -> UpgradeReport {
         if let obstacle = await upgradeObstacle() { return UpgradeReport([UpgradeFinding(.obstacle, obstacle)]) }
-        return await parts.server.examine(question, by: now + UpgradeQuestion.rehearsalTimeout)
+        return await parts.server.upgrader.checkUpgrade(question, by: now + UpgradeQuestion.rehearsalTimeout)
     }
 
     /// The agent reloads its configuration file to switch to the new binaries, so the file has to match what is rehearsed.
@@ -63,7 +63,7 @@ extension Agent {
 
     private func convert(_ begun: MajorUpgrade) async throws(JobFailure) {
         if let obstacle = await upgradeObstacle() { throw JobFailure(obstacle) }
-        try await parts.server.prepareUpgrade(
+        try await parts.server.upgrader.prepareUpgrade(
             begun.question, lastTimeline: [cluster?.timeline, cluster?.claimedTimeline].compactMap(\.self).max(),
             by: now + Self.upgradeLimit)
         guard case .holds(let control) = look.directory else { throw JobFailure("could not read the data directory") }
@@ -72,10 +72,10 @@ extension Agent {
         if lease.isValid(at: now) { await holdClients() }
         // An abort must not leave the server in the middle of its shutdown.
         let (server, permission) = (parts.server, Permission.current)
-        try await ChildJob { () async throws(JobFailure) in try await server.stop(.fast, by: nil) }
+        try await ChildJob { () async throws(JobFailure) in try await server.postmaster.stop(.fast, by: nil) }
             .finish(forwardingCancellation: { permission.isCalledOff })
         plan = try await advance(plan, to: plan.at(.convert))
-        let result = try await parts.server.convert(by: now + Self.upgradeLimit)
+        let result = try await parts.server.upgrader.convertCluster(by: now + Self.upgradeLimit)
         var opened = plan.opened(result.identifier, insteadOf: control.systemIdentifier)
         (opened.oldTimeline, opened.advice) = (result.oldTimeline, result.advice)
         // Commit point: after this DCS write the old cluster must never start.
@@ -89,7 +89,7 @@ extension Agent {
         // In a task of its own: the old database has to come back, even if the job was called off.
         let withdrawal = Task { [isConverted = await hasConverted()] () -> String? in
             if isConverted { return nil }
-            do throws(JobFailure) { try await server.withdrawUpgrade() } catch { return error.explanation }
+            do throws(JobFailure) { try await server.upgrader.rollBackUpgrade() } catch { return error.explanation }
             return nil
         }
         if let why = await withdrawal.value { log.error("the upgrade can't be withdrawn: \(why)") }
@@ -101,7 +101,7 @@ extension Agent {
     }
 
     private func hasConverted() async -> Bool {
-        await parts.server.look(leaderTimeline: nil, by: now + Self.lookLimit).convertedDatabase != nil
+        await parts.server.monitor.observe(leaderTimeline: nil, by: now + Self.lookLimit).convertedDatabase != nil
     }
 
     private func newestPlan() async throws(JobFailure) -> MajorUpgrade? {
@@ -134,7 +134,7 @@ extension Agent {
 
     /// Puts the new database in its place, and tells the store. Safe to repeat.
     private func open() async throws(JobFailure) {
-        try await parts.server.openUpgraded()
+        try await parts.server.upgrader.activateUpgradedCluster()
         await reload()
         configuration.forgetCopy()
         notes.notedOthers(false)
@@ -181,7 +181,7 @@ extension Agent {
             case .open:
                 try await open()
                 if read.upgrade?.step == .open { await dropPendingSwitchover() }
-            case .remove: try await parts.server.withdrawUpgrade()
+            case .remove: try await parts.server.upgrader.rollBackUpgrade()
             }
             return true
         } catch {
@@ -204,7 +204,7 @@ extension Agent {
         guard look.hasRetiredCopy, look.status.running != nil, let cluster,
             !storeSight.secondCopy.replicas(in: cluster).isEmpty
         else { return }
-        Task { await parts.server.deleteRetiredCopy() }
+        Task { await parts.server.upgrader.deleteRetiredCopy() }
     }
 
     /// Queries are slow without statistics, but they work.
@@ -218,7 +218,7 @@ extension Agent {
             do throws(JobFailure) {
                 let plan = plan.step == .analyze ? plan : try await advance(plan, to: plan.at(.analyze))
                 var done = plan.at(.done)
-                do throws(JobFailure) { try await parts.server.analyze(by: now + Self.upgradeLimit) } catch {
+                do throws(JobFailure) { try await parts.server.upgrader.analyze(by: now + Self.upgradeLimit) } catch {
                     let advice = "could not collect statistics: \(error). Run vacuumdb --all --analyze-in-stages"
                     log.error("\(advice)")
                     done.advice = (done.advice ?? []) + [advice]
@@ -248,15 +248,15 @@ extension Agent {
         var deletion: OldDataDeletion = jobs.isRequested ? .requested : .forbidden
         for replica in storeSight.secondCopy.replicas(in: cluster) where deletion == .forbidden {
             // A member key outlives its member.
-            if await parts.server.answers(replica, by: now + Self.lookLimit) { deletion = .redundant }
+            if await parts.server.monitor.isReachable(replica, by: now + Self.lookLimit) { deletion = .redundant }
         }
-        try await parts.server.stop(.immediate, by: now + settings.retryTimeout)
-        switch try await parts.server.copyUpgraded(from: leader, plan, deletion: deletion) {
+        try await parts.server.postmaster.stop(.immediate, by: now + settings.retryTimeout)
+        switch try await parts.server.upgrader.cloneUpgradedCluster(from: leader, plan, deletion: deletion) {
         case .staged: try await open()
         case .needsEmptyDirectory:
-            try await parts.server.removeDataDirectory()
+            try await parts.server.bootstrapper.removeDataDirectory()
             try await followUpgrade()
-            try await parts.server.cloneByBaseBackup(of: leader)
+            try await parts.server.bootstrapper.cloneByBaseBackup(of: leader)
         }
     }
 
@@ -265,13 +265,13 @@ extension Agent {
         guard let cluster, let plan = cluster.upgrade, plan.isOpen, cluster.identifier == plan.newIdentifier else {
             return nil
         }
-        return try await parts.server.findPrograms(plan.question, by: now + .seconds(20))
+        return try await parts.server.upgrader.findBinaries(plan.question, by: now + .seconds(20))
     }
 
     /// Before a copy: the old version's programs can't copy the new one.
     func followUpgrade() async throws(JobFailure) {
         guard let folder = try await programsOfNewVersion() else { return }
-        try await parts.server.usePrograms(in: folder)
+        try await parts.server.upgrader.useBinaries(in: folder)
         await reload()
     }
 }

@@ -4,7 +4,7 @@ import PatroniCore
 import PatroniPorts
 
 extension LocalDatabase {
-    package func nudge() async { try? postmaster?.nudge() }
+    package func wakeReceiver() async { try? postmaster?.nudge() }
 
     package func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? {
         if await chooseHost(of: upstream, by: deadline) { return nil }

@@ -5,13 +5,13 @@ import PatroniPlatform
 import PatroniPorts
 
 extension LocalDatabase {
-    package func hold() async { await postmaster?.hold(time: time) }
-    package func goOn(before end: Moment?) async -> Bool { await postmaster?.goOn(before: end, time: time) ?? true }
+    package func suspend() async { await postmaster?.hold(time: time) }
+    package func resume(before end: Moment?) async -> Bool { await postmaster?.goOn(before: end, time: time) ?? true }
     package func hasRunningProcesses() async -> Bool { await postmaster?.hasRunningProcesses() ?? false }
 
     /// The receiver flushes the WAL that it has and ends. The startup process may overlook the new settings, so it is reminded; a
     /// receiver that waits for a dead connection is signalled itself.
-    package func endReceiver(by deadline: Moment) async throws(JobFailure) {
+    package func stopReceiver(by deadline: Moment) async throws(JobFailure) {
         try await follow(.nobody, restart: false)
         while time.now < deadline {
             guard let postmaster else { throw JobFailure("PostgreSQL is not running") }
@@ -23,7 +23,7 @@ extension LocalDatabase {
     }
 
     /// Any answer shows a living server, also that it is starting or that it refuses the login.
-    package func answers(_ member: Member, by deadline: Moment) async -> Bool {
+    package func isReachable(_ member: Member, by deadline: Moment) async -> Bool {
         guard let endpoint = member.endpoint else { return false }
         let began = time.now
         let connection = settings.replicationConnection(to: endpoint)

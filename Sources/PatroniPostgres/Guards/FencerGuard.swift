@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// With `fencer.mode: off` a fencer runs only while a promotion is pending. A request cannot be withdrawn, so without a fencer
 /// the server could open as a primary long after both its agent and its lease are gone.
-final class FencerGuard: LeaseGuard {
+final class FencerGuard: Sendable {
     private struct State {
         var fencer: Fencer?
         /// Why there is no fencer.

@@ -8,7 +8,7 @@ import PatroniPorts
 import Synchronization
 
 /// Resets the machine when neither the agent nor the fencer has stopped a primary in time.
-actor WatchdogGuard: LeaseGuard {
+actor WatchdogGuard {
     private struct Board {
         var order: WatchdogOrder
         var problem: WatchdogProblem?
@@ -34,8 +34,6 @@ actor WatchdogGuard: LeaseGuard {
         self.time = time
         self.log = log
     }
-
-    nonisolated func allowWrites(until end: Moment?) {}
 
     nonisolated func leads(until end: Moment?) {
         let isWaiting = board.withLock { board in
@@ -91,8 +89,6 @@ actor WatchdogGuard: LeaseGuard {
     nonisolated var defect: String? {
         board.withLock { $0.order.settings.mode == .required ? $0.problem?.description : nil }
     }
-
-    nonisolated func newStrike() -> GuardStrike? { nil }
 
     /// Why the device guards nothing.
     nonisolated var gap: String? { board.withLock { $0.problem?.saw } }

@@ -36,7 +36,7 @@ extension LocalDatabase {
     }
 
     /// Whether writes get through, for `GET /writes`, the metrics and the notifications.
-    package func tryWriting(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
+    package func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
         guard let postmaster, !postmaster.hasExited else { return nil }
         guard var report = await WriteTrial(settings: reaching, time: time).report(kind, by: deadline) else {
             return nil

@@ -7,20 +7,20 @@ import PatroniPlatform
 import PatroniPorts
 
 extension LocalDatabase {
-    package func keepLoss(comparedWith leader: Upstream) async {
+    package func preserveLostWAL(comparedWith leader: Upstream) async {
         switch leader {
         case .member(let member):
             guard let endpoint = member.endpoint else { return }
-            await keepLoss(comparedWith: ServerAddress(endpoint), called: member.name.text)
+            await preserveLostWAL(comparedWith: ServerAddress(endpoint), called: member.name.text)
         case .remote(let remote):
             guard let address = ServerAddress(remote) else { return }
-            await keepLoss(comparedWith: address, called: "the remote primary")
+            await preserveLostWAL(comparedWith: address, called: "the remote primary")
         case .nobody: return
         }
     }
 
     /// The server must be stopped.
-    func keepLoss(comparedWith leader: ServerAddress, called name: String) async {
+    func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async {
         guard let server = try? await server() else { return }
         let rewind = Rewind(server: server, programs: programs, logger: log, time: time)
         switch await rewind.fork(from: leader, by: time.now + .seconds(10)) {

@@ -30,7 +30,7 @@ extension LocalDatabase {
         switch await rewind.check(position, isStopped: isStopped, against: leader, by: time.now + .seconds(10)) {
         case .same:
             // For the former primary the change of leader is over: that nothing was lost is worth knowing, too.
-            if isStopped, case .formerPrimary = position { await keepLoss(comparedWith: leader, called: name) }
+            if isStopped, case .formerPrimary = position { await preserveLostWAL(comparedWith: leader, called: name) }
             if !isStopped { await eraseTornRecord(server, leader: leader) }
             return .none
         case .diverged(let why):
@@ -111,7 +111,9 @@ extension LocalDatabase {
             outcome = .notNow("the volume of \"\(path)\" is full")
         } else {
             await removeBlankLockFiles()
-            outcome = await rewind.run(from: source) { await self.keepLoss(comparedWith: source, called: "\(source)") }
+            outcome = await rewind.run(from: source) {
+                await self.preserveLostWAL(comparedWith: source, called: "\(source)")
+            }
             recovery = nil
             written = Parameters()
         }

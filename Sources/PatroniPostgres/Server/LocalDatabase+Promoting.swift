@@ -8,7 +8,7 @@ import PatroniPorts
 
 extension LocalDatabase {
     package func promote(
-        _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
+        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         guard let postmaster else { throw JobFailure("PostgreSQL is not running") }
         let parameters = hasEndedInPromotion ? try await leaveArchive() : nil
@@ -19,7 +19,7 @@ extension LocalDatabase {
             if !wasRequested { await clearPromotionRequest(by: time.now + .seconds(1)) }
             throw JobFailure(error.description)
         }
-        await told()
+        await onSignalled()
         if !doubtfulSlots.isEmpty {
             log.warning(
                 "Logical replication slots that might be unsafe to use after promote: \(doubtfulSlots.joined(separator: ", "))"

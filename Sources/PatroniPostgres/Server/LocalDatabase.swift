@@ -8,7 +8,7 @@ import PatroniPorts
 import Synchronization
 
 /// The real server. The agent makes sure that long tasks run one at a time; status looks come in between.
-package actor LocalDatabase: ManagedServer {
+package actor LocalDatabase: AllServerCapabilities {
     let scope: String
     let name: MemberName
     let time: any TimeSource
@@ -154,7 +154,7 @@ package actor LocalDatabase: ManagedServer {
 
     // MARK: looking
 
-    package func look(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+    package func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
         await findPostmaster(by: deadline)
         let directory = await inspectDirectory(by: deadline)
         // A server that may be running doesn't count as stopped.

@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 
 extension LocalDatabase {
-    package func arrangeSlots(_ wishes: SlotWishes, by deadline: Moment) async {
+    package func reconcileSlots(_ wishes: SlotWishes, by deadline: Moment) async {
         let wanted = WantedSlots.on(
             wishes.me, tags: wishes.tags, isLeader: wishes.isLeader, cluster: wishes.cluster, settings: wishes.settings)
         for complaint in wanted.complaints where !slotComplaints.contains(complaint) { log.error("\(complaint)") }

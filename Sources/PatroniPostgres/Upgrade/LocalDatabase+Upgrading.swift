@@ -60,7 +60,7 @@ extension LocalDatabase {
 
     // MARK: the primary
 
-    package func examine(_ question: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
+    package func checkUpgrade(_ question: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
         do throws(JobFailure) { try await beginRehearsal(by: deadline) } catch {
             return UpgradeReport([UpgradeFinding(.obstacle, error.explanation)])
         }
@@ -108,7 +108,7 @@ extension LocalDatabase {
             subject, in: subject.configuration.layout, lastTimeline: lastTimeline, by: deadline)
     }
 
-    package func convert(by deadline: Moment) async throws(JobFailure) -> ConversionResult {
+    package func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult {
         guard let conversion = upgrade.prepared else { throw JobFailure("the upgrade has not been prepared") }
         guard conversion.subject.configuration.server.settings == settings else {
             throw JobFailure("the PostgreSQL configuration has changed since the rehearsal")
@@ -131,7 +131,7 @@ extension LocalDatabase {
         return result
     }
 
-    package func openUpgraded() async throws(JobFailure) {
+    package func activateUpgradedCluster() async throws(JobFailure) {
         let (layout, current) = (await upgradeLayout(), programs.binDirectory)
         do throws(JobFailure) {
             let found = try await withFiles { () throws(FileError) -> (ConvertedDatabase, FilePath)? in
@@ -153,7 +153,7 @@ extension LocalDatabase {
         }
     }
 
-    package func withdrawUpgrade() async throws(JobFailure) {
+    package func rollBackUpgrade() async throws(JobFailure) {
         // While the old server is running, a look has to keep finding it.
         isLaunching = postmaster?.hasExited != false
         defer { isLaunching = false }
@@ -167,7 +167,7 @@ extension LocalDatabase {
         if postmaster?.hasExited != false { forgetVersion() }
     }
 
-    package func findInterruptedUpgrade() async {
+    package func recoverInterruptedUpgrade() async {
         let layout = await upgradeLayout()
         let (isPresent, converted, retired) = await offPool {
             (
@@ -186,7 +186,7 @@ extension LocalDatabase {
         }
         guard isPresent, converted == nil else { return }
         log.warning("removing the files of an interrupted upgrade")
-        do throws(JobFailure) { try await withdrawUpgrade() } catch { log.error("\(error)") }
+        do throws(JobFailure) { try await rollBackUpgrade() } catch { log.error("\(error)") }
     }
 
     /// pg_upgrade migrates no statistics before PostgreSQL 18, and not all of them since.
@@ -212,20 +212,20 @@ extension LocalDatabase {
 
     // MARK: the other members
 
-    package func findPrograms(_ question: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String? {
+    package func findBinaries(_ question: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String? {
         // The old binaries might have been removed already.
         let own = await programs.majorVersion(by: deadline) ?? 0
         if own >= question.version { return nil }
         return try await programs.target(of: question, from: own, by: deadline).binDirectory
     }
 
-    package func usePrograms(in folder: String) async throws(JobFailure) {
+    package func useBinaries(in folder: String) async throws(JobFailure) {
         let (data, current) = (settings.dataDirectory, programs.binDirectory)
         try await withFiles { () throws(FileError) in try ProgramsNote.write(folder, insteadOf: current, for: data) }
         forgetVersion()
     }
 
-    package func copyUpgraded(
+    package func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
     ) async throws(JobFailure) -> UpgradedCopy {
         guard let address = leader.endpoint.map(ServerAddress.init), let identifier = plan.newIdentifier else {

@@ -24,7 +24,7 @@ extension World {
         let store = makeStore(life, StoreTimings(settings))
         let server = SimulatedServer(world: self, life: life.number)
         var parts = Agent.Parts(
-            time: time, store: store, server: server,
+            time: time, store: store, server: ManagedServer(server),
             members: SimulatedPeers(world: self, life: life.number), callbacks: SimulatedCallbacks(),
             logger: logger(index), status: StatusHolder(first),
             host: SimulatedHost(world: self, life: life.number))
@@ -35,7 +35,7 @@ extension World {
         parts.leaseGuard = SimulatedGuard(world: self, life: life.number)
         if let spoil = plan.spoil {
             parts.store = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)
-            parts.server = SpoiledServer(inner: server, spoil: spoil)
+            parts.server = SpoiledServer(inner: server, spoil: spoil).managedServer
         }
         let agent = Agent(parts: parts, configuration: keeper)
         life.use(agent)

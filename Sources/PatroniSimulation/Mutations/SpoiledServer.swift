@@ -5,10 +5,17 @@ import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 
-/// Passes everything on to the simulated server, except for the one mistake.
-struct SpoiledServer: ManagedServer {
+/// Wraps the capabilities of a simulated server that a ``Spoil`` can affect, and injects that one mistake.
+struct SpoiledServer: ServerMonitoring, PostmasterControl, ReplicationControl, SynchronousCommitControl {
     let inner: SimulatedServer
     let spoil: Spoil
+
+    /// The simulated server, with this wrapper in place of the affected capabilities.
+    var managedServer: ManagedServer {
+        var server = ManagedServer(inner)
+        (server.monitor, server.postmaster, server.replication, server.synchronous) = (self, self, self, self)
+        return server
+    }
 
     var exits: AsyncStream<Void> { inner.exits }
 
@@ -40,7 +47,7 @@ struct SpoiledServer: ManagedServer {
     }
 
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
+        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         if spoil == .raceNeverEnds, let since = inner.world.checks.leaderSince, inner.world.now - since > .seconds(60) {
             let name = inner.world.members[inner.member].name
@@ -48,11 +55,11 @@ struct SpoiledServer: ManagedServer {
             throw JobFailure("somebody has led since the members were asked")
         }
         guard spoil == .promotesLate || spoil == .actsUnasked else {
-            return try await inner.promote(claim, by: deadline, told: told)
+            return try await inner.promote(claim, by: deadline, onSignalled: onSignalled)
         }
         if spoil == .promotesLate { _ = await inner.pass(.seconds(5)...(.seconds(60))) }
         try await unasked { () throws(JobFailure) in
-            try await inner.promote(claim, by: deadline + .seconds(60), told: told)
+            try await inner.promote(claim, by: deadline + .seconds(60), onSignalled: onSignalled)
         }
     }
 
@@ -67,53 +74,50 @@ struct SpoiledServer: ManagedServer {
         try result.get()
     }
 
-    func hold() async { if spoil != .neverHolds { await inner.hold() } }
-    func goOn(before end: Moment?) async -> Bool { await inner.goOn(before: end) }
+    func suspend() async { if spoil != .neverHolds { await inner.suspend() } }
+    func resume(before end: Moment?) async -> Bool { await inner.resume(before: end) }
 
-    func endReceiver(by deadline: Moment) async throws(JobFailure) {
+    func stopReceiver(by deadline: Moment) async throws(JobFailure) {
         let (world, id) = (inner.world, inner.id)
         let upstream = world.fleet[id].upstream
         if spoil == .sealLeaks { return }
-        try await inner.endReceiver(by: deadline)
+        try await inner.stopReceiver(by: deadline)
         guard spoil == .sealBreaks else { return }
         world.after(.milliseconds(100)) { world.fleet.follow(upstream, on: id, at: world.now) }
     }
 
-    // MARK: everything else
-
-    func look(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
-        var look = await inner.look(leaderTimeline: leaderTimeline, by: deadline)
-        if spoil == .missesFoundServer, !inner.own.hasStartedServer { look.status = .stopped }
-        return look
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+        var observation = await inner.observe(leaderTimeline: leaderTimeline, by: deadline)
+        if spoil == .missesFoundServer, !inner.own.hasStartedServer { observation.status = .stopped }
+        return observation
     }
+
+    // MARK: unchanged operations
+
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
         await inner.read(leaderTimeline: leaderTimeline, by: deadline)
     }
-    func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) { try await inner.bootstrap(settings) }
-    func setAsideFailedBootstrap() async { await inner.setAsideFailedBootstrap() }
-    func clone(from source: Member?) async throws(JobFailure) { try await inner.clone(from: source) }
-    func removeDataDirectory() async throws(JobFailure) { try await inner.removeDataDirectory() }
+    func checkLiveness(by deadline: Moment) async -> Liveness { await inner.checkLiveness(by: deadline) }
+    func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
+        await inner.probeWrite(kind, by: deadline)
+    }
+    func isReachable(_ member: Member, by deadline: Moment) async -> Bool {
+        await inner.isReachable(member, by: deadline)
+    }
+    func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {
+        await inner.history(of: timeline, by: deadline)
+    }
     func checkpoint(by deadline: Moment) async throws(JobFailure) { try await inner.checkpoint(by: deadline) }
-    func divergence(from leader: Member) async -> Divergence { await inner.divergence(from: leader) }
-    func rewind(from leader: Member) async -> RewindOutcome { await inner.rewind(from: leader) }
-    func clone(from remote: RemoteSource) async throws(JobFailure) { try await inner.clone(from: remote) }
-    func divergence(from remote: RemoteSource) async -> Divergence { await inner.divergence(from: remote) }
-    func rewind(from remote: RemoteSource) async -> RewindOutcome { await inner.rewind(from: remote) }
+    func hasRunningProcesses() async -> Bool { await inner.hasRunningProcesses() }
     func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState {
         await inner.compare(with: upstream, by: deadline)
     }
     func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {
         try await inner.follow(upstream, restart: restart)
     }
-    func answers(_ member: Member, by deadline: Moment) async -> Bool { await inner.answers(member, by: deadline) }
-    func nudge() async { await inner.nudge() }
-    func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
-        await inner.apply(settings, cluster: cluster, force: force)
-    }
-    func arrangeSlots(_ wanted: SlotWishes, by deadline: Moment) async {
-        await inner.arrangeSlots(wanted, by: deadline)
-    }
-    func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {
-        await inner.history(of: timeline, by: deadline)
+    func resumeReplay(by deadline: Moment) async { await inner.resumeReplay(by: deadline) }
+    func wakeReceiver() async { await inner.wakeReceiver() }
+    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? {
+        await inner.streamObstacle(from: upstream, by: deadline)
     }
 }

@@ -112,6 +112,10 @@ struct SpoiledStore: ConfigurationStore {
     {
         await inner.writeHistory(history, over: last, by: deadline)
     }
+    /// Always fails, because the simulator does not model major upgrades.
+    func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome {
+        .unknown(StoreFailure(.unavailable, "\(kind) keeps no plans of upgrades"))
+    }
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
         await inner.writeFailsafe(members, by: deadline)
     }

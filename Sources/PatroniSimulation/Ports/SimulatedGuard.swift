@@ -1,5 +1,6 @@
 // The fencer: a separate process that outlives its agent and knows only the deadline it was given.
 
+import PatroniConfiguration
 import PatroniCore
 import PatroniPorts
 
@@ -28,6 +29,12 @@ struct SimulatedGuard: LeaseGuard {
     var hasFencer: Bool { world.plan.hasFencer }
     var obstacle: String? { nil }
     func newStrike() -> GuardStrike? { nil }
+    var defect: String? { nil }
+    var summary: String? { nil }
+
+    // The simulator does not model a watchdog device.
+    func leads(until end: Moment?) {}
+    func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings) {}
 }
 
 extension World {

@@ -49,7 +49,11 @@ struct SimulatedHost: AgentHost {
         world.members[world.lives[life].member].leaseNote
     }
 
+    // The simulator does not model log files, a service manager or credentials.
     func configureLog(_ options: LogOptions) {}
+    var logBacklog: LogBacklog { LogBacklog() }
+    func enter(_ phase: ServicePhase) {}
+    func renewLogins(_ configuration: AgentConfiguration) {}
 
     /// Writes a file beside the data; returns why that failed.
     private func write(_ change: (inout SimulatedMember) -> Void) async -> String? {

@@ -10,6 +10,7 @@ struct SimulatedKeys: KeyServer {
     let life: Int
 
     let kind = "etcd3"
+    let abilities = StoreAbilities.transactions
     let provesCopies = true
     var generation: Int { own.link.generation }
     var term: Int { isCredulous ? 0 : own.link.terms }

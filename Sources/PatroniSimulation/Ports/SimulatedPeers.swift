@@ -106,6 +106,11 @@ struct SimulatedPeers: Peers {
 
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
 
+    /// The simulator does not model a Citus coordinator.
+    func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
+    /// Simulated members serve no REST pages.
+    func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
+
     /// Whether replicas of another cluster, with the same member names, receive the requests and answer them.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
         guard world.members[own.member].reachesOtherCluster, let sender = own.agent?.parts.status.current.identity

@@ -92,7 +92,7 @@ extension SimulatedServer {
     // MARK: changing roles
 
     func promote(
-        _ claim: TimelineClaim, by deadline: Moment, told: @Sendable () async -> Void
+        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
     ) async throws(JobFailure) {
         await work(.milliseconds(1)...(.milliseconds(10)))
         try ask(asPrimary: true)
@@ -109,7 +109,7 @@ extension SimulatedServer {
             tell("PostgreSQL has \(replay.inSeconds) s to replay before it is a primary")
         }
         world.happened(.promotionTold(member))
-        await told()
+        await onSignalled()
         _ = await until(deadline) { world.fleet[id].phase == .primary || !world.fleet[id].hasPostmaster }
         if own.isDead { throw JobFailure("the agent is gone") }
         let isPrimary = world.fleet[id].phase == .primary
@@ -131,13 +131,13 @@ extension SimulatedServer {
     }
 
     /// Each process gets its own signal, one after another, so two orders at the same time can mix.
-    func hold() async {
+    func suspend() async {
         setHeld(true)
         await take(.microseconds(100)...(.milliseconds(5)))
         setHeld(true)
     }
 
-    func goOn(before end: Moment?) async -> Bool {
+    func resume(before end: Moment?) async -> Bool {
         await take(.microseconds(100)...(.milliseconds(5)))
         if let end, time.now >= end { return false }
         setHeld(false)
@@ -151,9 +151,9 @@ extension SimulatedServer {
         world.setHeld(member, isHeld)
     }
 
-    func endReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
+    func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
 
-    func answers(_ other: Member, by deadline: Moment) async -> Bool {
+    func isReachable(_ other: Member, by deadline: Moment) async -> Bool {
         guard let server = world.fleet.server(named: other.name) else { return false }
         await take(.microseconds(300)...(.milliseconds(3)))
         world.fleet.advance(to: world.now)

@@ -5,7 +5,7 @@ import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 
-struct SimulatedServer: ManagedServer {
+struct SimulatedServer: AllServerCapabilities {
     let world: World
     let life: Int
 
@@ -63,7 +63,7 @@ struct SimulatedServer: ManagedServer {
 
     // MARK: looking
 
-    func look(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
         await take(.microseconds(300)...(.milliseconds(3)))
         await untilDiskWorks()
         world.fleet.advance(to: world.now)
@@ -87,7 +87,7 @@ struct SimulatedServer: ManagedServer {
 
     func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
         let asked = world.members[member].clock.local(world.now)
-        let status = await look(leaderTimeline: leaderTimeline, by: deadline).status
+        let status = await observe(leaderTimeline: leaderTimeline, by: deadline).status
         return ServerReading(status: isRefusing ? nil : status, asked: asked)
     }
 
@@ -178,9 +178,9 @@ struct SimulatedServer: ManagedServer {
         await untilDiskWorks()
     }
 
-    func arrangeSlots(_ wanted: SlotWishes, by deadline: Moment) async {}
+    func reconcileSlots(_ wanted: SlotWishes, by deadline: Moment) async {}
 
-    func nudge() async {
+    func wakeReceiver() async {
         if own.isDead { return }
         world.fleet.nudge(id, at: world.now)
     }

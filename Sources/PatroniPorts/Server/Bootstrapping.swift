@@ -1,0 +1,22 @@
+// The port through which the agent creates and removes the data directory.
+
+import PatroniConfiguration
+import PatroniCore
+
+/// Creates the data directory, either for a new cluster or as a replica.
+package protocol Bootstrapping: Sendable {
+    /// Initializes a new cluster and leaves its server running as the primary.
+    func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure)
+    /// Moves the files of a failed bootstrap aside. The files are never deleted (HA-055).
+    func setAsideFailedBootstrap() async
+    /// Creates a replica of `source`. If `source` is nil, only replica creation methods that need no source are used.
+    func clone(from source: Member?) async throws(JobFailure)
+    /// Creates a replica of the primary that this standby cluster follows (HA-057).
+    func clone(from remote: RemoteSource) async throws(JobFailure)
+    /// Creates a replica of `leader` with a base backup, regardless of the configured methods (HA-159).
+    func cloneByBaseBackup(of leader: Member) async throws(JobFailure)
+    /// Returns whether a configured replica creation method works from a backup alone (HA-065).
+    func canCloneWithoutLeader() async -> Bool
+    /// Deletes the data directory of the stopped server.
+    func removeDataDirectory() async throws(JobFailure)
+}

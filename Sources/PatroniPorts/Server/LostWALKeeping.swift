@@ -1,0 +1,14 @@
+// The port through which the agent preserves and reports transactions lost in a failover.
+
+import PatroniCore
+
+/// Preserves WAL that exists only on this member, and reports the transactions in it.
+package protocol LostWALKeeping: Sendable {
+    /// Records the commits that the stopped server has and `leader` lacks, and copies their WAL. Call this method before the data
+    /// directory is removed.
+    func preserveLostWAL(comparedWith leader: Upstream) async
+    /// Returns the diverged WAL tails recorded on this member, newest first.
+    func losses(by deadline: Moment) async -> [LostTail]
+    /// Returns the individual transactions of each recorded tail whose WAL was preserved.
+    func lostChanges(by deadline: Moment) async -> [LostChanges]
+}

@@ -1,0 +1,54 @@
+// The port through which the agent upgrades PostgreSQL to a new major version.
+
+import PatroniCore
+
+/// The steps of a major upgrade on one member. The old cluster stays usable until ``activateUpgradedCluster()``.
+package protocol MajorUpgrading: Sendable {
+    /// Rehearses the upgrade. The rehearsal leaves no files behind and does not affect clients.
+    func checkUpgrade(_ request: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport
+
+    /// Rehearses the upgrade and creates the empty new cluster on a timeline after `lastTimeline`. Clients are not affected.
+    func prepareUpgrade(
+        _ request: UpgradeQuestion, lastTimeline: Timeline?, by deadline: Moment
+    ) async throws(JobFailure)
+    /// Runs `pg_upgrade` from the stopped old cluster into the prepared new one.
+    func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult
+    /// Replaces the data directory with the new cluster. The method is idempotent. The caller must reload the configuration
+    /// afterwards.
+    func activateUpgradedCluster() async throws(JobFailure)
+    /// Removes the new cluster and makes the old one startable again.
+    func rollBackUpgrade() async throws(JobFailure)
+    /// Rolls back an upgrade that a killed agent left incomplete. A fully converted cluster is kept, because the plan in the DCS
+    /// determines its fate. Call this method before the first observation.
+    func recoverInterruptedUpgrade() async
+    /// Collects planner statistics in the upgraded cluster.
+    func analyze(by deadline: Moment) async throws(JobFailure)
+
+    /// Returns the directory of the new version's binaries, or nil if the binaries in use are recent enough.
+    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String?
+    /// Records that this member uses the binaries in `directory`. The caller must reload the configuration afterwards.
+    func useBinaries(in directory: String) async throws(JobFailure)
+    /// Takes a base backup of the upgraded leader into a directory next to the stopped old cluster.
+    func cloneUpgradedCluster(
+        from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
+    ) async throws(JobFailure) -> UpgradedCopy
+    /// Deletes a replica's copy of the old cluster. The caller must have seen an up-to-date replica of the new cluster.
+    func deleteRetiredCopy() async
+}
+
+/// Whether a member can delete the old cluster before it has a copy of the new one.
+package enum OldDataDeletion: Sendable, Hashable {
+    case forbidden
+    /// Another replica has the new cluster. The old data are deleted if they are in the way and hold nothing unique.
+    case redundant
+    /// An operator has requested the reinitialization.
+    case requested
+}
+
+/// The result of cloning the upgraded cluster on a replica.
+package enum UpgradedCopy: Sendable, Hashable {
+    /// The copy is complete and waits for ``MajorUpgrading/activateUpgradedCluster()``.
+    case staged
+    /// The data directory cannot be exchanged, and its deletion is allowed.
+    case needsEmptyDirectory
+}

@@ -1,0 +1,53 @@
+// The local PostgreSQL server as the HA loop uses it: one port for each capability.
+
+/// The capabilities of a member's PostgreSQL server. The HA loop observes the server in every cycle and changes it in jobs.
+///
+/// A method with a deadline returns by that deadline. A long-running method returns promptly when its task is cancelled.
+///
+/// An implementation checks ``Permission/current`` immediately before it starts, stops or promotes the server, or removes its
+/// data. If the permission ends while a primary is opening, the implementation stops that primary. `ServerContract` in the tests
+/// verifies this for every implementation.
+package struct ManagedServer: Sendable {
+    package var monitor: any ServerMonitoring
+    package var postmaster: any PostmasterControl
+    package var configuration: any ServerConfiguring
+    package var replication: any ReplicationControl
+    package var synchronous: any SynchronousCommitControl
+    package var slots: any SlotManaging
+    package var rewinder: any Rewinding
+    package var bootstrapper: any Bootstrapping
+    package var archiver: any WALArchiving
+    package var lostWAL: any LostWALKeeping
+    package var upgrader: any MajorUpgrading
+
+    package init(
+        monitor: any ServerMonitoring, postmaster: any PostmasterControl, configuration: any ServerConfiguring,
+        replication: any ReplicationControl, synchronous: any SynchronousCommitControl, slots: any SlotManaging,
+        rewinder: any Rewinding, bootstrapper: any Bootstrapping, archiver: any WALArchiving,
+        lostWAL: any LostWALKeeping, upgrader: any MajorUpgrading
+    ) {
+        self.monitor = monitor
+        self.postmaster = postmaster
+        self.configuration = configuration
+        self.replication = replication
+        self.synchronous = synchronous
+        self.slots = slots
+        self.rewinder = rewinder
+        self.bootstrapper = bootstrapper
+        self.archiver = archiver
+        self.lostWAL = lostWAL
+        self.upgrader = upgrader
+    }
+
+    /// Uses one value, such as a simulated server, for every capability.
+    package init(_ server: some AllServerCapabilities) {
+        self.init(
+            monitor: server, postmaster: server, configuration: server, replication: server, synchronous: server,
+            slots: server, rewinder: server, bootstrapper: server, archiver: server, lostWAL: server, upgrader: server)
+    }
+}
+
+/// A type that implements every port of ``ManagedServer``.
+package typealias AllServerCapabilities = ServerMonitoring & PostmasterControl & ServerConfiguring & ReplicationControl
+    & SynchronousCommitControl & SlotManaging & Rewinding & Bootstrapping & WALArchiving & LostWALKeeping
+    & MajorUpgrading

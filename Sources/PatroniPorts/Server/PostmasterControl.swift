@@ -1,0 +1,36 @@
+// The port through which the agent starts, stops, promotes and suspends PostgreSQL.
+
+import PatroniCore
+
+/// Controls the processes of the local server.
+package protocol PostmasterControl: Sendable {
+    /// Starts the server and waits until it accepts connections. If `timeout` passes first, a replica continues to start and the
+    /// method returns normally.
+    func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure)
+    /// Stops the server and waits for it to exit. Stopping a stopped server succeeds.
+    func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure)
+    /// Runs `CHECKPOINT` and waits for it to complete.
+    func checkpoint(by deadline: Moment) async throws(JobFailure)
+    /// Promotes the server and returns when it accepts writes. The server begins the claimed timeline, or a later one if the
+    /// archive already contains the claimed timeline.
+    ///
+    /// `onSignalled` runs once the postmaster has received the request. From then on the promotion cannot be cancelled: the
+    /// server either becomes a primary or is stopped.
+    func promote(
+        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+    ) async throws(JobFailure)
+
+    /// Suspends all server processes, so that PostgreSQL neither accepts nor acknowledges anything.
+    func suspend() async
+    /// Resumes the server unless `end` has passed, because a delayed member might have lost the leader lock. Returns whether the
+    /// server was resumed.
+    func resume(before end: Moment?) async -> Bool
+    /// Returns whether a process of the suspended server is running, which means that another program has sent it SIGCONT.
+    func hasRunningProcesses() async -> Bool
+}
+
+/// The role in which the server starts.
+package enum ServerStart: Sendable {
+    case primary
+    case standby(Upstream)
+}

@@ -1,0 +1,13 @@
+// The port through which the agent configures PostgreSQL.
+
+import PatroniConfiguration
+import PatroniCore
+
+/// Applies settings to the local server and explains their effective values.
+package protocol ServerConfiguring: Sendable {
+    /// Applies new local or dynamic configuration. If the server is running and its parameters have changed, or if `force` is
+    /// true, the method rewrites the configuration files, reloads the server and records which changes require a restart.
+    func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async
+    /// Returns the value of a server parameter and every source that sets it, or nil if the server does not respond.
+    func parameter(_ name: String, by deadline: Moment) async -> ParameterReading?
+}

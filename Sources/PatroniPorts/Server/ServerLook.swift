@@ -1,0 +1,61 @@
+// The state of the local PostgreSQL server in one HA cycle.
+
+import PatroniCore
+
+/// The result of one observation of the server and its data directory.
+package struct ServerLook: Sendable {
+    package var directory: DataDirectory
+    package var status: ServerStatus
+    /// The LSN of each replication slot on this server. The leader publishes these LSNs in the status key.
+    package var slots: [String: LSN]
+    /// The logical slots that this replica has yet to copy from the primary.
+    package var missingSlots: [String]
+    /// Why a slot that this member should have is missing or unusable, by slot name.
+    package var slotProblems: [String: String] = [:]
+    /// The `old_value` and `new_value` of each parameter whose change requires a restart (CFG-277).
+    package var pendingRestart: JSONObject
+    /// The point at which the running server's timeline began. It is nil on timeline 1 and if the history file is unreadable.
+    package var beginning: TimelineHistory.Row?
+    /// The address of the running server, if it differs from the configured address that takes effect at the next start.
+    package var connectAddress: Endpoint?
+    /// The identifier of an upgraded cluster that has not replaced the data directory yet. After a crash of the agent, the
+    /// upgrade plan in the DCS determines whether that cluster is activated or removed.
+    package var convertedDatabase: SystemIdentifier?
+    /// Whether a copy of the cluster from before a major upgrade has yet to be deleted.
+    package var hasRetiredCopy = false
+    /// Whether the postmaster received a promotion request, possibly from an earlier agent, and is not a primary yet.
+    package var hasPromotionRequest = false
+    /// Whether this agent or an earlier one has suspended the postmaster.
+    package var isSuspended = false
+    package var conditions = ServerConditions()
+
+    package init(
+        directory: DataDirectory, status: ServerStatus, slots: [String: LSN] = [:],
+        missingSlots: [String] = [],
+        pendingRestart: JSONObject = JSONObject(), beginning: TimelineHistory.Row? = nil,
+        connectAddress: Endpoint? = nil, convertedDatabase: SystemIdentifier? = nil
+    ) {
+        self.connectAddress = connectAddress
+        self.convertedDatabase = convertedDatabase
+        self.directory = directory
+        self.status = status
+        self.beginning = beginning
+        self.slots = slots
+        self.missingSlots = missingSlots
+        self.pendingRestart = pendingRestart
+    }
+
+    /// Whether the server is a primary, or is unresponsive and was a primary according to `pg_control`.
+    package var mayBeWritable: Bool {
+        guard case .unresponsive = status, case .holds(let control) = directory else { return status.isPrimary }
+        return control.state.wasPrimary
+    }
+
+    /// Whether the server has been promoted and has not completed a checkpoint since.
+    package var awaitsCheckpoint: Bool {
+        guard case .holds(let control) = directory, let running = status.running, running.isPrimary,
+            let timeline = running.timeline, let checkpointed = control.timeline
+        else { return false }
+        return checkpointed < timeline
+    }
+}

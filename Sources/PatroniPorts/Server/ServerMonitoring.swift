@@ -1,0 +1,25 @@
+// The port through which the agent observes PostgreSQL.
+
+import PatroniCore
+
+/// Reports the state of the local server and its data directory.
+package protocol ServerMonitoring: Sendable {
+    /// Yields when a new cycle might find a change, for example after the postmaster has exited or a slot has been created.
+    var exits: AsyncStream<Void> { get }
+
+    /// Returns the state of the data directory and the server. A replica that is not on `leaderTimeline` is queried twice.
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook
+    /// Performs the final check before an unresponsive primary is killed. The check normally ends well before `deadline`.
+    func checkLiveness(by deadline: Moment) async -> Liveness
+    /// Returns the server's status for the REST API. The query uses a dedicated connection, so other work cannot delay it.
+    func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading
+    /// Tests whether a new client can write. Returns nil if the server is not a primary.
+    func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport?
+    /// Returns whether the PostgreSQL server of another member responds. An error message counts as a response.
+    func isReachable(_ member: Member, by deadline: Moment) async -> Bool
+    /// Returns the shutdown checkpoint, or nil until `pg_control` records a clean shutdown. PostgreSQL writes that record before
+    /// the postmaster exits (HA-013, HA-320).
+    func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint?
+    /// Reads the server's history file for `timeline`. Returns nil if the file cannot be read.
+    func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory?
+}

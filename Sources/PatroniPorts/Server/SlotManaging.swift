@@ -1,0 +1,34 @@
+// The port through which the agent manages replication slots.
+
+import PatroniConfiguration
+import PatroniCore
+
+/// Maintains the replication slots of the local server.
+package protocol SlotManaging: Sendable {
+    /// Creates, advances and drops slots so that they match the cluster's members and permanent slots.
+    func reconcileSlots(_ desired: SlotWishes, by deadline: Moment) async
+    /// Copies logical slots from the primary. The replica is stopped for the copy and then started again (HA-271).
+    func copySlots(_ names: [String], from leader: Member, following upstream: Upstream) async throws(JobFailure)
+}
+
+/// The inputs that determine which slots a member should have.
+package struct SlotWishes: Sendable {
+    package var cluster: Cluster
+    package var me: MemberName
+    package var tags: Tags
+    package var settings: ClusterSettings
+    package var isLeader: Bool
+    /// Whether the cluster has a leader. If this member is the leader, its promotion must also be complete (HA-280).
+    package var mayCleanHorizons: Bool
+
+    package init(
+        cluster: Cluster, me: MemberName, tags: Tags, settings: ClusterSettings, isLeader: Bool, mayCleanHorizons: Bool
+    ) {
+        self.cluster = cluster
+        self.me = me
+        self.tags = tags
+        self.settings = settings
+        self.isLeader = isLeader
+        self.mayCleanHorizons = mayCleanHorizons
+    }
+}

@@ -1,0 +1,11 @@
+// The port through which the agent archives WAL that PostgreSQL does not archive itself.
+
+import PatroniCore
+
+/// Completes the WAL archive when a primary cluster becomes a standby cluster.
+package protocol WALArchiving: Sendable {
+    /// Returns whether `archive_mode` is enabled and `archive_command` is set.
+    func isArchiving(by deadline: Moment) async -> Bool
+    /// Archives the partial WAL segment that contains the shutdown checkpoint (HA-407).
+    func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure)
+}

@@ -1,0 +1,50 @@
+// The server operations that the model server of these tests does not model, each with its fixed result.
+
+import PatroniCore
+import PatroniPorts
+
+extension ModelServer {
+    func isReachable(_ member: Member, by deadline: Moment) async -> Bool { true }
+    func suspend() async {}
+    func resume(before end: Moment?) async -> Bool { true }
+    func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }
+    func rewind(from remote: RemoteSource) async -> RewindOutcome { .notNow("there is no remote cluster") }
+    func checkLiveness(by deadline: Moment) async -> Liveness { .noSign }
+    func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? { nil }
+    func hasRunningProcesses() async -> Bool { false }
+    func resumeReplay(by deadline: Moment) async {}
+    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? { nil }
+    func cloneByBaseBackup(of leader: Member) async throws(JobFailure) { try await clone(from: leader) }
+    func canCloneWithoutLeader() async -> Bool { false }
+    func copySlots(
+        _ names: [String], from leader: Member, following upstream: Upstream
+    ) async throws(JobFailure) { throw JobFailure("logical slots can't be copied here") }
+
+    // MARK: lost WAL
+
+    func preserveLostWAL(comparedWith leader: Upstream) async {}
+    func losses(by deadline: Moment) async -> [LostTail] { [] }
+    func lostChanges(by deadline: Moment) async -> [LostChanges] { [] }
+
+    // MARK: major upgrades
+
+    private static let upgradeFailure = JobFailure("this server cannot be upgraded")
+
+    func checkUpgrade(_ request: UpgradeQuestion, by deadline: Moment) async -> UpgradeReport {
+        UpgradeReport([UpgradeFinding(.obstacle, Self.upgradeFailure.explanation)])
+    }
+    func prepareUpgrade(
+        _ request: UpgradeQuestion, lastTimeline: Timeline?, by deadline: Moment
+    ) async throws(JobFailure) { throw Self.upgradeFailure }
+    func convertCluster(by deadline: Moment) async throws(JobFailure) -> ConversionResult { throw Self.upgradeFailure }
+    func activateUpgradedCluster() async throws(JobFailure) {}
+    func rollBackUpgrade() async throws(JobFailure) {}
+    func recoverInterruptedUpgrade() async {}
+    func analyze(by deadline: Moment) async throws(JobFailure) {}
+    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String? { nil }
+    func useBinaries(in directory: String) async throws(JobFailure) {}
+    func cloneUpgradedCluster(
+        from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
+    ) async throws(JobFailure) -> UpgradedCopy { throw Self.upgradeFailure }
+    func deleteRetiredCopy() async {}
+}
