@@ -1,4 +1,4 @@
-// Which commit the program was built from: the build says so, as text, or nothing (Package.swift).
+// The build identifier, which Package.swift defines for release builds.
 
 #include "CPlatform.h"
 

@@ -1,4 +1,4 @@
-// See CPlatform.h.
+// Threads, process creation, signals and descriptors. See CPlatform.h.
 #define _GNU_SOURCE
 #include "CPlatform.h"
 
@@ -93,12 +93,12 @@ static int close_other_descriptors(posix_spawn_file_actions_t *actions) {
     return 0;
 }
 
-// One list of steps, each of which may fail with an errno.
+// Fills in the file actions and attributes for `cplatform_spawn_detached`. Returns 0 or the first errno.
 static int prepare_spawn(posix_spawn_file_actions_t *actions, posix_spawnattr_t *attributes, int input, int output,
                          int error) {
     int code;
     sigset_t signals;
-    struct sched_param ordinary = {.sched_priority = 0};
+    struct sched_param normal_priority = {.sched_priority = 0};
     code = input >= 0 ? posix_spawn_file_actions_adddup2(actions, input, 0)
                       : posix_spawn_file_actions_addopen(actions, 0, "/dev/null", O_RDONLY, 0);
     if (code) return code;
@@ -110,9 +110,10 @@ static int prepare_spawn(posix_spawn_file_actions_t *actions, posix_spawnattr_t 
     sigemptyset(&signals);
     if ((code = posix_spawnattr_setsigmask(attributes, &signals))) return code;
     if ((code = posix_spawnattr_setschedpolicy(attributes, SCHED_OTHER))) return code;
-    if ((code = posix_spawnattr_setschedparam(attributes, &ordinary))) return code;
+    if ((code = posix_spawnattr_setschedparam(attributes, &normal_priority))) return code;
     short flags = POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK;
-    // Only when we are not ordinary ourselves: a real-time postmaster would starve the machine.
+    // Reset the scheduling policy if this process has a special one, because a real-time postmaster would starve the
+    // host.
     if (sched_getscheduler(0) != SCHED_OTHER) flags |= POSIX_SPAWN_SETSCHEDULER;
     return posix_spawnattr_setflags(attributes, flags);
 }
@@ -139,7 +140,7 @@ static void write_signal(int number) {
     int before = errno;
     unsigned char byte = (unsigned char)number;
     if (signal_descriptor >= 0) {
-        // A full pipe means that the program has stopped reading; one more signal makes no difference then.
+        // If the pipe is full, the process has stopped reading signals, so a failed write is ignored.
         ssize_t ignored = write(signal_descriptor, &byte, 1);
         (void)ignored;
     }
@@ -173,7 +174,7 @@ extern char **environ;
 
 char *const *cplatform_environment(void) { return environ; }
 
-int cplatform_watch_make(void) { return epoll_create1(EPOLL_CLOEXEC); }
+int cplatform_watch_create(void) { return epoll_create1(EPOLL_CLOEXEC); }
 
 int cplatform_watch_add(int watch, int descriptor, uint64_t number) {
     struct epoll_event event = {.events = EPOLLIN, .data.u64 = number};

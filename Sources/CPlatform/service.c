@@ -1,4 +1,4 @@
-// DNS: SRV records, by the resolver of the C library.
+// Resolves DNS SRV records with the C library's resolver.
 
 #include "CPlatform.h"
 

@@ -1,4 +1,4 @@
-// Linux's watchdog devices: the requests beside open, write and close.
+// The ioctl requests for Linux watchdog devices.
 #include "CWatchdog.h"
 
 #include <linux/watchdog.h>

@@ -1,4 +1,5 @@
-// The Swift runtime asks this hook where a job shall run; see swift/Runtime/Concurrency.h for the signatures.
+// Implements the run queue with the Swift runtime's enqueue hooks. swift/Runtime/Concurrency.h declares their
+// signatures.
 #include "CSimulation.h"
 
 #include <stdio.h>
@@ -18,7 +19,7 @@ typedef SWIFT_CALL void (*deadline_hook)(long long, long long, long long, long l
 extern enqueue_hook swift_task_enqueueGlobal_hook;
 extern delay_hook swift_task_enqueueGlobalWithDelay_hook;
 extern deadline_hook swift_task_enqueueGlobalWithDeadline_hook;
-// The executor's reference is two words; both zero mean the generic executor.
+// An executor reference consists of two words. Two null words denote the generic executor.
 extern SWIFT_CALL void swift_job_run(void *job, void *identity, void *implementation);
 
 struct queue {
@@ -28,7 +29,7 @@ struct queue {
 
 static _Thread_local int is_simulating;
 static _Thread_local struct queue queue;
-static enqueue_function ordinary;
+static enqueue_function standard_enqueue;
 
 static void grow(void) {
     size_t capacity = queue.capacity ? queue.capacity * 2 : 256;
@@ -41,7 +42,7 @@ static void grow(void) {
     queue.head = 0;
 }
 
-static void *take(void) {
+static void *dequeue(void) {
     void *job = queue.jobs[queue.head];
     queue.head = (queue.head + 1) % queue.capacity;
     queue.count--;
@@ -49,7 +50,7 @@ static void *take(void) {
 }
 
 static SWIFT_CALL void enqueue(void *job, enqueue_function original) {
-    ordinary = original;
+    standard_enqueue = original;
     if (!is_simulating) {
         original(job);
         return;
@@ -84,7 +85,7 @@ void csimulation_enter(void) {
 
 void csimulation_leave(void) {
     is_simulating = 0;
-    while (queue.count) ordinary(take());
+    while (queue.count) standard_enqueue(dequeue());
     free(queue.jobs);
     queue = (struct queue){0};
 }
@@ -92,7 +93,7 @@ void csimulation_leave(void) {
 size_t csimulation_run(void) {
     size_t ran = 0;
     while (queue.count) {
-        swift_job_run(take(), NULL, NULL);
+        swift_job_run(dequeue(), NULL, NULL);
         ran++;
     }
     return ran;

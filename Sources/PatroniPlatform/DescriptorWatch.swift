@@ -19,7 +19,7 @@ final class DescriptorWatch: Sendable {
     private let state = Mutex((last: UInt64(0), entries: [UInt64: Entry]()))
 
     private init() {
-        watch = cplatform_watch_make()
+        watch = cplatform_watch_create()
         let code = watch < 0 ? errno : OwnThread.start(name: "events", stackBytes: 256 * 1024) { [self] in run() }
         // Without this thread the end of PostgreSQL and every signal would go unnoticed.
         precondition(code == 0, "cannot watch descriptors: \(Errno(code).description)")

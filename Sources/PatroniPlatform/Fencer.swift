@@ -126,7 +126,7 @@ final class SharedPage: Sendable {
     private nonisolated(unsafe) let page: OpaquePointer
 
     init(_ page: OpaquePointer) { self.page = page }
-    deinit { cfencer_forget(page) }
+    deinit { cfencer_unmap(page) }
 
     var deadline: Moment? {
         let nanoseconds = cfencer_deadline(page)
@@ -137,7 +137,7 @@ final class SharedPage: Sendable {
     /// not about it.
     var openDeadline: Moment? {
         var processes: Int32 = 0
-        guard let deadline, cfencer_struck_at(page, &processes) < deadline.nanoseconds else { return nil }
+        guard let deadline, cfencer_fenced_at(page, &processes) < deadline.nanoseconds else { return nil }
         return deadline
     }
 
@@ -155,24 +155,24 @@ final class SharedPage: Sendable {
     func setServer(_ server: Server) { cfencer_set_server(page, server.pid, server.startTicks) }
 
     var seesServer: Bool? {
-        let answer = cfencer_sees_server(page)
+        let answer = cfencer_can_signal_server(page)
         return answer < 0 ? nil : answer == 1
     }
 
     func set(_ deadline: Moment?) { cfencer_set_deadline(page, deadline?.nanoseconds ?? .max) }
 
     var heldFrom: Moment? {
-        let nanoseconds = cfencer_held_from(page)
+        let nanoseconds = cfencer_suspend_at(page)
         return nanoseconds == .max ? nil : Moment(nanoseconds: nanoseconds)
     }
 
-    func expectHold(from moment: Moment?) { cfencer_set_held_from(page, moment?.nanoseconds ?? .max) }
+    func expectHold(from moment: Moment?) { cfencer_set_suspend_at(page, moment?.nanoseconds ?? .max) }
 
     var strike: Fencer.Strike? {
         var processes: Int32 = 0
-        let at = cfencer_struck_at(page, &processes)
+        let at = cfencer_fenced_at(page, &processes)
         return processes == 0 ? nil : Fencer.Strike(at: Moment(nanoseconds: at), processes: Int(processes))
     }
 
-    func forgetStrike() { cfencer_heard(page) }
+    func forgetStrike() { cfencer_acknowledge(page) }
 }

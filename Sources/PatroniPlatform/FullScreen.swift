@@ -27,11 +27,11 @@ package enum FullScreen {
 
     /// From now on the terminal is ours; it is given back at the end of the process at the latest, also when a signal ends it.
     package static func take() throws(Errno) {
-        let code = cplatform_screen_take()
+        let code = cplatform_screen_enter()
         if code != 0 { throw Errno(code) }
     }
 
-    package static func giveBack() { cplatform_screen_give_back() }
+    package static func giveBack() { cplatform_screen_restore() }
 
     /// What was typed, as the terminal sends it: one key at once, or more when they were quick. Nil: the terminal is gone.
     package static func typed() async -> [UInt8]? {

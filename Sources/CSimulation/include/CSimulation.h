@@ -1,15 +1,15 @@
-// A run queue in place of Swift's global executor: every job that the calling thread enqueues waits here until that
-// thread runs it. Other threads keep the ordinary executor.
+// A deterministic run queue that replaces Swift's global executor on the calling thread. Jobs that the thread enqueues
+// wait until the same thread runs them. Other threads keep the standard executor.
 #ifndef CSIMULATION_H
 #define CSIMULATION_H
 
 #include <stddef.h>
 
-// From now on the calling thread's jobs come here.
+// Redirects the calling thread's jobs to the run queue.
 void csimulation_enter(void);
-// Ends that; whatever is still queued goes to the ordinary executor.
+// Stops the redirection, and passes any remaining jobs to the standard executor.
 void csimulation_leave(void);
-// Runs jobs, first come first served, until none is left. Returns how many ran.
+// Runs queued jobs in FIFO order until none is left. Returns the number of jobs that ran.
 size_t csimulation_run(void);
 
 #endif
