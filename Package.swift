@@ -55,15 +55,18 @@ let package = Package(
         .package(url: "https://github.com/swiftlang/swift-subprocess", exact: "1.0.2", traits: []),
     ],
     targets: [
-        executable("patroni", "PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniMachines"),
+        executable("patroni", "PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning"),
         executable("patronictl", "PatroniControl"),
         executable("patroni_simulator", "PatroniSimulation"),
 
         module(
             "PatroniControl",
-            ["PatroniMembers", "PatroniDCS", "PatroniPorts", "PatroniConfiguration", argumentParser, logging]),
+            [
+                "PatroniMembers", "PatroniDCS", "PatroniPorts", "PatroniConfiguration", "PatroniWALRecovery",
+                argumentParser, logging,
+            ]),
         module("PatroniHelpers", ["PatroniHTTP", "PatroniPostgres", "PatroniConfiguration", argumentParser, logging]),
-        module("PatroniMachines", ["PatroniMembers", "PatroniDCS", "PatroniPostgres", argumentParser, logging]),
+        module("PatroniProvisioning", ["PatroniMembers", "PatroniDCS", "PatroniPostgres", argumentParser, logging]),
         module(
             "PatroniAgent",
             [
@@ -74,19 +77,26 @@ let package = Package(
             "PatroniAPI", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging],
             [.embedInCode("Dashboard/dashboard.html")]),
         module("PatroniMembers", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging]),
-        module("PatroniDCS", ["PatroniHTTP", "PatroniKeys", "PatroniConfiguration", "CSQLite", logging]),
-        module("PatroniSimulation", ["PatroniLoop", "PatroniKeys", "CSimulation", argumentParser, logging]),
+        module("PatroniDCS", ["PatroniHTTP", "PatroniDCSCore", "PatroniConfiguration", "CSQLite", logging]),
+        module("PatroniSimulation", ["PatroniLoop", "PatroniDCSCore", "CSimulation", argumentParser, logging]),
         module("PatroniLoop", ["PatroniPorts", "PatroniConfiguration", logging]),
-        module("PatroniKeys", ["PatroniPorts", logging]),
+        module("PatroniDCSCore", ["PatroniPorts", logging]),
         module(
             "PatroniPostgres",
-            ["PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "CLibpq", logging]),
+            [
+                "PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "PatroniWALRecovery", "CLibpq",
+                logging,
+            ]),
         module("PatroniHTTP", ["PatroniPlatform", "PatroniConfiguration", logging] + http),
-        module("PatroniConfiguration", ["PatroniPlatform", "CYAML"]),
-        module("PatroniPlatform", ["PatroniCore", "CPlatform", "CFencer", logging, systemPackage]),
-        module("PatroniPorts", ["PatroniConfiguration"]),
-        module("PatroniWAL", ["PatroniCore"]),
-        module("PatroniCore"),
+        module("PatroniConfiguration", ["PatroniPlatform", "PatroniHA", "CYAML"]),
+        module("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
+        module("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),
+        module("PatroniWALRecovery", ["PatroniWAL"]),
+        module("PatroniWAL", ["PatroniClusterModel"]),
+        module("PatroniDiagnostics", ["PatroniHA"]),
+        module("PatroniHA", ["PatroniClusterModel"]),
+        module("PatroniClusterModel", ["PatroniSupport"]),
+        module("PatroniSupport"),
 
         .target(name: "CPlatform", cSettings: build, linkerSettings: [.linkedLibrary("resolv")]),
         .target(name: "CFencer"),
@@ -96,17 +106,17 @@ let package = Package(
         .systemLibrary(name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
 
         .target(
-            name: "KubernetesTestServer", dependencies: ["PatroniHTTP", "PatroniPlatform", "PatroniCore"] + http,
+            name: "KubernetesTestServer", dependencies: ["PatroniHTTP", "PatroniPlatform", "PatroniSupport"] + http,
             path: "Tests/KubernetesTestServer", swiftSettings: settings),
         .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         .testTarget(
             name: "KubernetesTestServerTests",
             dependencies: [
                 "KubernetesTestServer", "TestSupport", "PatroniHTTP", "PatroniConfiguration", "PatroniPlatform",
-                "PatroniCore",
+                "PatroniSupport",
             ],
             exclude: ["Recordings"], swiftSettings: settings),
-        tests("PatroniCoreTests", ["PatroniCore"]),
+        tests("PatroniCoreTests", ["PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics"]),
         tests("PatroniPlatformTests", ["PatroniPlatform"]),
         tests("PatroniConfigurationTests", ["PatroniConfiguration"]),
         tests("PatroniDCSTests", ["PatroniSimulation", "PatroniDCS", "KubernetesTestServer"]),
@@ -116,15 +126,15 @@ let package = Package(
         tests("PatroniAgentTests", ["PatroniAgent", "PatroniSimulation", logging]),
         tests("PatroniControlTests", ["PatroniControl"]),
         tests("PatroniHelpersTests", ["PatroniHelpers"]),
-        tests("PatroniMachinesTests", ["PatroniMachines"]),
+        tests("PatroniProvisioningTests", ["PatroniProvisioning"]),
         tests(
             "IntegrationTests",
             [
-                "patroni", "patronictl", "KubernetesTestServer", "PatroniConfiguration", "PatroniCore",
+                "patroni", "patronictl", "KubernetesTestServer", "PatroniConfiguration", "PatroniDiagnostics",
                 "PatroniPlatform",
                 subprocess, systemPackage,
             ]),
-        tests("SimulationTests", ["PatroniSimulation", "PatroniPostgres", "PatroniPlatform", "PatroniCore"]),
-        tests("TidyTests", ["PatroniCore", "PatroniConfiguration"]),
+        tests("SimulationTests", ["PatroniSimulation", "PatroniPostgres", "PatroniPlatform", "PatroniDiagnostics"]),
+        tests("TidyTests", ["PatroniDiagnostics", "PatroniConfiguration"]),
     ]
 )

@@ -1,11 +1,13 @@
 // The requests that change something: their bodies, checks and answers.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension APIHandler {
     // MARK: bodies

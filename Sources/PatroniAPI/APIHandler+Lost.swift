@@ -1,9 +1,10 @@
 // `GET /lost`: the transactions that this member has lost.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension APIHandler {
     /// `?changes` and `?stream=ID` return row values, so they require authentication even if the rest of the API is open.

@@ -1,11 +1,13 @@
 // The requests that change nothing: health checks, and pages about the member and the cluster.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension APIHandler {
     // MARK: about this member

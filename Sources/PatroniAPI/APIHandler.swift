@@ -1,11 +1,12 @@
 // Takes requests: finds the route, checks who asks, and lets the route answer.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// What all answers are made of. Routes.swift says which method answers what.

@@ -2,10 +2,10 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// One member's REST API.
 package final class APIServer: StatusService {

@@ -1,7 +1,8 @@
 // The local configuration as types: what the file and the environment said, checked.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// One member's configuration. ``ConfigurationLoader`` makes it; every value here has passed its check.
 package struct AgentConfiguration: Sendable, Equatable {

@@ -1,6 +1,6 @@
 // `citus`: a cluster whose tables are distributed over several primaries, each with its own standbys.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// The member's group in a Citus cluster (CFG-187, CFG-188).
 package struct CitusSettings: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // The `consul` section (CFG-145 to CFG-157).
 
-import PatroniCore
+import PatroniClusterModel
 
 /// How to reach Consul, and how this member is registered there.
 package struct ConsulSettings: Sendable, Equatable {

@@ -1,6 +1,6 @@
 // `kubernetes`: the API server as the store (CFG-165 to CFG-180).
 
-import PatroniCore
+import PatroniSupport
 
 /// The settings of Kubernetes as the store.
 package struct KubernetesSettings: Sendable, Equatable {

@@ -1,7 +1,5 @@
 // `watchdog`: the device that resets the machine when a primary outlives its lease (CFG-189 to CFG-192).
 
-import PatroniCore
-
 /// Which device, its timeout, and whether this member may lead without it.
 package struct WatchdogSettings: Sendable, Equatable {
     package enum Mode: String, Sendable, Equatable {

@@ -1,6 +1,7 @@
 // The `zookeeper` and `exhibitor` sections (CFG-158 to CFG-164).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// How to reach ZooKeeper, and the access rights on the keys written there.
 package struct ZooKeeperSettings: Sendable, Equatable {

@@ -1,6 +1,7 @@
 // Which members a command acts on, and the operator's confirmation (CTL-098 to CTL-104).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension ClusterView {
     /// Members of all groups in view with this role in their own group, in the store's order.

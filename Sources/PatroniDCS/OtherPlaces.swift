@@ -1,12 +1,14 @@
 // Where else the keys of a member's cluster may be: below another path of its store, and in the stores of other sections.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDCSCore
+import PatroniHA
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Finds what is at the places that ``ClusterHome`` compares. It only reads.
 package struct OtherPlaces: Sendable {

@@ -1,12 +1,13 @@
 // From the configuration to the store it names.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Etcd3Settings {
     /// Without a CA the servers are not verified (DCS-084). Patronictl reads once and exits, so it needs no list of all

@@ -1,10 +1,11 @@
 // What `patroni preflight` asks a store besides its keys: the time, and this member's rights.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 /// Questions that no agent asks while it works.
 package enum StoreProbe {

@@ -2,7 +2,7 @@
 
 import NIOSSL
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// A certificate of ours that has expired, or soon will.
 package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {

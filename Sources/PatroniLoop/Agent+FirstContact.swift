@@ -1,10 +1,12 @@
 // The agent's start: it checks in the store that its name is free. If the store doesn't answer, only an election has to wait.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Makes sure that no other agent runs under this member's name (HA-369, DCS-058, DCS-059). While the store is away the turns

@@ -1,10 +1,12 @@
 // Takes over new settings: from the store when they change there, from the file on request.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Takes over the dynamic configuration. A faulty one is refused as a whole and the one in force stays (HA-020, CFG-019).

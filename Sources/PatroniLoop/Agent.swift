@@ -1,10 +1,13 @@
 // The agent beside one PostgreSQL server: takes turns until it is told to end.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// How the agent ended.
 package enum AgentEnd: Sendable, Equatable {

@@ -1,9 +1,11 @@
 // The primary's question to all members in failsafe mode (`POST /failsafe`).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension MemberClient {
     /// Asks all members in `circle` at once. A member that doesn't answer is asked again while there is time; an answer

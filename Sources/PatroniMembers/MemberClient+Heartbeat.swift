@@ -1,9 +1,10 @@
 // The leader's heartbeat to another member (`POST /heartbeat`).
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension MemberClient {
     package func heartbeat(

@@ -1,11 +1,12 @@
 // The client of other members' REST APIs, for the agent and for patronictl.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// A client with the credentials and certificates that members expect (API-206).

@@ -1,6 +1,6 @@
 // Stops waiting, at a deadline, for work that can't be stopped.
 
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// Runs `work` in a task of its own and waits for it until the deadline; then returns nil, and the work goes on

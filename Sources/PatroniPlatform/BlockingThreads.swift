@@ -1,7 +1,6 @@
 // Threads for calls that block: made when they are needed, kept a while for the next call.
 
 import Dispatch
-import PatroniCore
 import Synchronization
 
 /// Gives every call a thread at once. The thread that was busy last is called first, so that surplus threads stay idle and end.

@@ -2,7 +2,6 @@
 
 import CPlatform
 import Glibc
-import PatroniCore
 import Synchronization
 
 /// For the few descriptors that are quiet for days: signals, the end of processes.

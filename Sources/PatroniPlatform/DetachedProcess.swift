@@ -1,7 +1,6 @@
 // Starting a program that outlives the agent.
 
 import CPlatform
-import PatroniCore
 
 /// A program that could not be started.
 package struct SpawnError: Error, Sendable, Hashable, CustomStringConvertible {

@@ -2,7 +2,7 @@
 
 import CFencer
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 /// The fencer of one data directory. It outlives an agent that is killed, until the deadline has passed.
 ///

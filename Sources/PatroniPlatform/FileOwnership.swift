@@ -1,7 +1,7 @@
 // Owner and mode of files, and the space on their disks. Blocking: call it off the cooperative pool.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 /// Owner and mode of a file or directory, links followed.
 package struct FileOwnership: Sendable, Hashable {

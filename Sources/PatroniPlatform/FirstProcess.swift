@@ -2,7 +2,7 @@
 
 import CPlatform
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 /// The program as process 1 starts itself once more as an ordinary child, the agent, and does only what the kernel asks
 /// of process 1. These are two processes because one that reaps every child takes the exit statuses away from the code

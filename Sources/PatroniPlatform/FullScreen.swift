@@ -2,7 +2,6 @@
 
 import CPlatform
 import Glibc
-import PatroniCore
 
 /// Standard input and output, when both are a terminal.
 package enum FullScreen {

@@ -1,7 +1,7 @@
 // Host names to addresses, without blocking a thread that others need.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 /// Asks the system's resolver.
 package enum HostResolver {

@@ -1,6 +1,6 @@
 // A log line as a JSON object, as collectors of logs like it (CFG-053, CFG-056, CFG-058).
 
-import PatroniCore
+import PatroniSupport
 
 /// Which fields a line has.
 package struct LogFields: Sendable, Equatable {

@@ -1,7 +1,7 @@
 // A bounded file of lines, written by another thread: the caller never waits for the disk.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// Takes lines from any thread. The file and one older one hold at most twice `size` bytes. Lines that can't be

@@ -1,7 +1,7 @@
 // The machine's time zone, for texts that people read.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 package enum LocalTimeZone {
     /// Seconds east of UTC at that time.

@@ -2,7 +2,7 @@
 
 import Glibc
 import Logging
-import PatroniCore
+import PatroniSupport
 
 /// Everything a line can tell.
 struct LogRecord: Sendable {

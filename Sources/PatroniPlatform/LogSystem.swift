@@ -2,7 +2,7 @@
 
 import Glibc
 import Logging
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// How to log.

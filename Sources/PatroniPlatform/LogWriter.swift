@@ -2,7 +2,7 @@
 // (HA-344, HA-346).
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// Where lines go.

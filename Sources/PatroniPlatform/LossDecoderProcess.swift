@@ -1,7 +1,7 @@
 // The child process that decodes kept WAL, so that row contents cannot crash the agent or use its memory.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import Synchronization
 
 /// Runs this executable again. The child writes ``LossEvent`` lines to a pipe and is killed when this object is released.

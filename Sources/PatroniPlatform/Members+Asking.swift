@@ -1,6 +1,6 @@
 // Asks several members at once, so that a silent one delays no other.
 
-import PatroniCore
+import PatroniClusterModel
 
 extension [Member] {
     /// Returns when all have answered; `ask` sets the deadline.

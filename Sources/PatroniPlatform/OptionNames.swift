@@ -1,6 +1,6 @@
 // Accepts `--option=` with an empty value, which ArgumentParser treats as a missing value.
 
-import PatroniCore
+import PatroniSupport
 
 /// The options of a program and its subcommands that take a value.
 package struct OptionNames: Sendable {

@@ -1,7 +1,7 @@
 // Waiting on a thread of our own, where there is no task to suspend.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 extension OwnThread {
     /// Blocks the calling thread. Never on the cooperative pool: only in blocking code of an actor with its own thread.

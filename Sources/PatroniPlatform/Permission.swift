@@ -1,7 +1,7 @@
 // What a long task may still do: asked right before every step that can't be taken back.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// A disk, a script or the whole machine may have stood still since a task began; meanwhile the task was called off, or

@@ -2,7 +2,7 @@
 
 import CPlatform
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// Holds on to one process by its pidfd. The end is noticed at exit, not when the zombie is reaped.

@@ -1,7 +1,7 @@
 // What /proc says about processes.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 /// One process as `/proc/PID/stat` shows it.
 package struct ProcessEntry: Sendable, Hashable {

@@ -1,7 +1,6 @@
 // Tells the service manager how the agent is, as sd_notify(3) describes it: each message is one datagram.
 
 import Glibc
-import PatroniCore
 import Synchronization
 
 /// systemd, or another service manager that sets `NOTIFY_SOCKET` (CFG-515).

@@ -2,7 +2,6 @@
 
 import CPlatform
 import Glibc
-import PatroniCore
 
 /// The signals the program listens to.
 package enum ProcessSignal: Sendable, Hashable, CaseIterable {

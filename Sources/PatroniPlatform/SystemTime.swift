@@ -1,7 +1,8 @@
 // The only place that reads a clock.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
+import Synchronization
 
 /// Where time comes from; the simulator has its own.
 package protocol TimeSource: Sendable {

@@ -1,7 +1,7 @@
 // Threads of our own, for calls that block: the cooperative pool has as few threads as the machine has cores.
 
 import CPlatform
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// A thread of the operating system that runs one closure and ends.

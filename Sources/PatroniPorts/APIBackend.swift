@@ -1,7 +1,10 @@
 // What the REST API needs done by the agent. Everything that only reads or checks stays in PatroniAPI.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
+import PatroniSupport
 
 /// The agent, seen from the REST API. No call may wait for longer than its own deadline.
 package protocol APIBackend: Sendable {

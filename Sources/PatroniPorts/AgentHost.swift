@@ -1,8 +1,10 @@
 // What else the loop touches: the configuration's files and the agent's log.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 /// Files and log of one agent; a simulator has its own.
 package protocol AgentHost: Sendable {

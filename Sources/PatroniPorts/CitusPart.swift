@@ -1,7 +1,8 @@
 // What a member of a Citus cluster has besides its own cluster: a view of the other groups, and at the coordinator the list
 // of all nodes.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// No election depends on it: every group elects its primary by itself.
 package struct CitusPart: Sendable {

@@ -1,6 +1,7 @@
 // The contract every store keeps. One test suite (StoreContract) holds all of them to it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// A distributed configuration store as the agent sees it: one cluster's keys, this member's session.
 ///

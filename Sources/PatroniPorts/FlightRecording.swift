@@ -1,6 +1,6 @@
 // Where an agent records its changes.
 
-import PatroniCore
+import PatroniDiagnostics
 
 /// Takes changes; never waits, never fails.
 package protocol FlightRecording: Sendable {

@@ -1,6 +1,7 @@
 // All groups of a Citus cluster at once: what its coordinator and patronictl need besides a group's own store.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Only reads: each group is written by its own members.
 package protocol GroupStore: Sendable {

@@ -1,7 +1,8 @@
 // The guard that ends PostgreSQL when the lease is over, even if this agent can't.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// Enforces the lease: after its end PostgreSQL accepts no writes here. No call but `obstacle` waits.
 package protocol LeaseGuard: Sendable {

@@ -1,7 +1,7 @@
 // How the agent notifies people of what has happened.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 
 /// Takes notices; never waits, never fails.
 package protocol Notifier: Sendable {

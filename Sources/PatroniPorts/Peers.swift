@@ -1,6 +1,8 @@
 // How the loop asks the other members.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// The other members, asked directly and not through the store.
 package protocol Peers: Sendable {

@@ -1,6 +1,6 @@
 // The operator's own programs, run when something happens to this member (HA-301 to HA-311).
 
-import PatroniCore
+import PatroniClusterModel
 
 /// Runs what is configured under `callbacks`, `pre_promote` and `before_stop`.
 package protocol RoleCallbacks: Sendable {

@@ -1,6 +1,6 @@
 // The three times by which every store works.
 
-import PatroniCore
+import PatroniClusterModel
 
 package struct StoreTimings: Sendable, Hashable {
     package var ttl: Duration

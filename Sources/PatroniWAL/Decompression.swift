@@ -1,8 +1,8 @@
 // The two ways in which PostgreSQL compresses large values.
 
-enum Decompression {
+package enum Decompression {
     /// PostgreSQL's own: a byte tells for each of the eight items behind it whether that is a byte or a repetition.
-    static func pglz(_ input: ArraySlice<UInt8>, size: Int) -> [UInt8]? {
+    package static func pglz(_ input: ArraySlice<UInt8>, size: Int) -> [UInt8]? {
         var input = input
         var output: [UInt8] = []
         output.reserveCapacity(size)
@@ -27,7 +27,7 @@ enum Decompression {
     }
 
     /// A block as LZ4 makes it: literal bytes and repetitions in turn.
-    static func lz4(_ input: ArraySlice<UInt8>, size: Int) -> [UInt8]? {
+    package static func lz4(_ input: ArraySlice<UInt8>, size: Int) -> [UInt8]? {
         var input = input
         var output: [UInt8] = []
         output.reserveCapacity(size)

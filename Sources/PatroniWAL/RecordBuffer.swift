@@ -1,6 +1,6 @@
 // Collects one WAL record from its parts and verifies its checksum.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// Memory use does not depend on what users write: only a logical decoding message can make a record outside the transaction
 /// manager larger than ``retainedLimit``, and the rest of such a record is verified but not retained.

@@ -1,6 +1,6 @@
 // What differs between the WAL of PostgreSQL's versions, as far as it is read here.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// The format of one major version's WAL.
 package struct WALFormat: Sendable, Hashable {
@@ -23,7 +23,7 @@ package struct WALFormat: Sendable, Hashable {
     func isCompressed(_ imageFlags: UInt8) -> Bool { imageFlags & (version < 15 ? 0x02 : 0x1C) != 0 }
 
     /// The size of an entry in a commit's list of statistics to drop.
-    var droppedStatisticsSize: Int { version < 18 ? 12 : 16 }
+    package var droppedStatisticsSize: Int { version < 18 ? 12 : 16 }
 }
 
 /// What the first page of each WAL file says about itself.

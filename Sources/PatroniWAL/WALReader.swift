@@ -1,6 +1,6 @@
 // Reads WAL record by record, from pages that may lie in several files, until the first place where there is no valid record.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// Where the bytes come from.
 package protocol WALSource {

@@ -1,6 +1,6 @@
 // One record of the WAL: who wrote it, what it changes, and where its data are.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// The number of a table's or index's file, and where it lies. VACUUM FULL, TRUNCATE and their like give a table a new one.
 package struct RelationFile: Sendable, Hashable, Comparable {
@@ -12,7 +12,7 @@ package struct RelationFile: Sendable, Hashable, Comparable {
         (self.tablespace, self.database, self.number) = (tablespace, database, number)
     }
 
-    init(_ cursor: inout ByteCursor) {
+    package init(_ cursor: inout ByteCursor) {
         tablespace = cursor.next(UInt32.self)
         database = cursor.next(UInt32.self)
         number = cursor.next(UInt32.self)
@@ -28,14 +28,14 @@ package struct RelationFile: Sendable, Hashable, Comparable {
 }
 
 package struct WALRecord {
-    static let headerSize = 24
+    package static let headerSize = 24
 
     package let start: LSN
-    let bytes: [UInt8]
+    package let bytes: [UInt8]
     package let transaction: UInt32
     let previous: UInt64
-    let info: UInt8
-    let manager: UInt8
+    package let info: UInt8
+    package let manager: UInt8
 
     /// `bytes`: at least the header.
     init(start: LSN, bytes: [UInt8]) {
@@ -52,34 +52,34 @@ package struct WALRecord {
     var isSwitch: Bool { manager == Manager.log && info & 0xF0 == 0x40 }
 
     /// PostgreSQL's resource managers: the parts of it that write records.
-    enum Manager {
-        static let log: UInt8 = 0
-        static let transaction: UInt8 = 1
-        static let storage: UInt8 = 2
-        static let relationMap: UInt8 = 7
-        static let standby: UInt8 = 8
-        static let heap2: UInt8 = 9
-        static let heap: UInt8 = 10
-        static let sequence: UInt8 = 15
-        static let generic: UInt8 = 20
-        static let logicalMessage: UInt8 = 21
+    package enum Manager {
+        package static let log: UInt8 = 0
+        package static let transaction: UInt8 = 1
+        package static let storage: UInt8 = 2
+        package static let relationMap: UInt8 = 7
+        package static let standby: UInt8 = 8
+        package static let heap2: UInt8 = 9
+        package static let heap: UInt8 = 10
+        package static let sequence: UInt8 = 15
+        package static let generic: UInt8 = 20
+        package static let logicalMessage: UInt8 = 21
     }
 
     /// A page that the record changes.
-    struct Block {
+    package struct Block {
         /// The record type defines what the block with each ID is. IDs can be skipped.
-        var id: UInt8 = 0
-        var relation: RelationFile
+        package var id: UInt8 = 0
+        package var relation: RelationFile
         /// Zero is the main fork.
-        var fork: UInt8
-        var number: UInt32
-        var image: Image?
+        package var fork: UInt8
+        package var number: UInt32
+        package var image: Image?
         /// What belongs to this page, besides its image.
-        var data = 0..<0
+        package var data = 0..<0
     }
 
     /// A whole page as it was after the change.
-    struct Image {
+    package struct Image {
         var range = 0..<0
         var holeOffset: Int
         var holeLength: Int
@@ -95,13 +95,13 @@ package struct WALRecord {
         }
     }
 
-    struct Parts {
-        var blocks: [Block] = []
-        var main = 0..<0
+    package struct Parts {
+        package var blocks: [Block] = []
+        package var main = 0..<0
     }
 
     /// Nil when the record is not made as records of this version are.
-    func parts(_ format: WALFormat) -> Parts? {
+    package func parts(_ format: WALFormat) -> Parts? {
         var parts = Parts()
         var sizes: [(image: Int, data: Int)] = []
         var mainSize = 0
@@ -163,7 +163,7 @@ package struct WALRecord {
     private static let pageSize = 8192
 
     /// The page after the change. Nil if the record has no image of it, or one that cannot be decompressed.
-    func page(_ block: Block) -> [UInt8]? {
+    package func page(_ block: Block) -> [UInt8]? {
         guard let image = block.image, (0...Self.pageSize).contains(image.holeLength) else { return nil }
         let size = Self.pageSize - image.holeLength
         let stored: [UInt8]? =

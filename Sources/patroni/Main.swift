@@ -3,8 +3,8 @@
 import PatroniAgent
 import PatroniControl
 import PatroniHelpers
-import PatroniMachines
 import PatroniPostgres
+import PatroniProvisioning
 
 @main
 enum Main {

@@ -1,8 +1,9 @@
 // Real clusters whose DCS is restored from a backup, and whose leader's host is cloned.
 
 import Glibc
-import PatroniCore
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("After restores and clones", .serialized) struct AfterRestoresAndClones {

@@ -1,8 +1,9 @@
 // What an operator does at a terminal: `patronictl top`, `config explain`, and a change that has to be confirmed.
 
 import Glibc
-import PatroniCore
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("At the terminal") struct AtTheTerminal {

@@ -2,7 +2,6 @@
 // Facts: HA-369, DCS-058.
 
 import Glibc
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

@@ -1,7 +1,7 @@
 // Objects in Kubernetes that are not as they should be: malformed, made by another program, or another cluster's.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

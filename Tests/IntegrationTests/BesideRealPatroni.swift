@@ -1,6 +1,5 @@
 // One cluster of both programs: this one and Patroni 4.1.5, as during a migration.
 
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

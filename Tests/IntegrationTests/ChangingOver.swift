@@ -1,6 +1,7 @@
 // Clusters in Kubernetes whose lock or labels change while they run (docs/kubernetes.md).
 
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,7 +1,8 @@
 // What real members record: the story of a failover, the same decisions when replayed, and why no member is promoted.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

@@ -2,8 +2,9 @@
 
 import Glibc
 import KubernetesTestServer
-import PatroniCore
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("In Kubernetes", .serialized) struct InKubernetes {

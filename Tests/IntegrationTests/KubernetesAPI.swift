@@ -1,7 +1,7 @@
 // The Kubernetes API of a cluster under test, as its administrator sees it: the test server, or a real one.
 
 import KubernetesTestServer
-import PatroniCore
+import PatroniSupport
 
 /// What tests read and change beyond the members' rights. Resources are named as in paths, `configmaps` or `leases`.
 protocol KubernetesAPI: Sendable {

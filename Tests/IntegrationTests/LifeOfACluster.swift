@@ -4,7 +4,7 @@
 // DCS-005, HA-166, HA-167, CFG-218.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

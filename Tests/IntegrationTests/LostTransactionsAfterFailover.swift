@@ -1,7 +1,8 @@
 // `patronictl lost` from the kept WAL through the decoder process and the REST API to psql.
 
-import PatroniCore
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("Lost transactions after a failover") struct LostTransactionsAfterFailover {

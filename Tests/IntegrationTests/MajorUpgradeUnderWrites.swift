@@ -1,6 +1,5 @@
 // One real major upgrade under writes, of a cluster that is set up as in production.
 
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

@@ -1,6 +1,5 @@
 // Behaviour that Spilo and the operators of Crunchy Data and Percona depend on.
 
-import PatroniCore
 import PatroniPlatform
 import Testing
 

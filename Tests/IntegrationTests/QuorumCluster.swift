@@ -2,8 +2,10 @@
 // Facts: CFG-215, CFG-216.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import Testing
+
+@testable import PatroniSupport
 
 /// Writes one row after the other through the member that accepts writes, and remembers which ones were acknowledged.
 actor RowWriter {

@@ -2,8 +2,8 @@
 
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Uses curl, as the administrator in the kubeconfig that `PATRONI_TEST_KUBECONFIG` names: in JSON, with certificates in it, as
 /// the laboratory writes it. Only the API server is needed: the pods are objects without processes.

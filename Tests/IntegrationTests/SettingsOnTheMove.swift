@@ -1,7 +1,7 @@
 // Settings that two operators change at the same time, and settings that a standby has to follow (HA-137).
 // Facts: CTL-115.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

@@ -1,7 +1,7 @@
 // Synchronous replication in a real cluster: acknowledged writes survive the end of their primary.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 extension IntegrationTests {

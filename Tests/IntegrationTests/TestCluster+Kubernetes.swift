@@ -2,7 +2,7 @@
 
 import Glibc
 import KubernetesTestServer
-import PatroniCore
+import PatroniSupport
 
 extension TestCluster {
     static func startAPI(_ options: ClusterOptions, count: Int, folder: String) async throws -> any KubernetesAPI {

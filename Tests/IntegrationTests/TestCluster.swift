@@ -1,7 +1,7 @@
 // A whole cluster of real servers: its store, its members, and the questions tests ask about it.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 /// The store that a cluster uses.

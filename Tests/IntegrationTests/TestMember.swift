@@ -1,7 +1,7 @@
 // One member: its files, its ports, its agent, and how to talk to its REST API and its PostgreSQL.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// What a REST call answered.

@@ -2,8 +2,10 @@
 // HA-222, HA-227, HA-228, HA-231, CTL-072, CTL-073, CTL-131).
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("Two sites") struct TwoSites {

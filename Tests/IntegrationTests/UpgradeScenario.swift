@@ -1,6 +1,6 @@
 // A cluster of an older PostgreSQL version, a client that keeps writing to it, and the command that upgrades it.
 
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 struct UpgradeScenario: Sendable {

@@ -1,7 +1,7 @@
 // What `what-if` predicts for a real cluster, and what happens then: the drill causes it and compares.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

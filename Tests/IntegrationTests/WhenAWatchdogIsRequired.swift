@@ -2,9 +2,10 @@
 // Facts: HA-091, HA-291, HA-293, HA-298, API-087.
 
 import Glibc
-import PatroniCore
 import TestSupport
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("When a watchdog is required") struct WhenAWatchdogIsRequired {

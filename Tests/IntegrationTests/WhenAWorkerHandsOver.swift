@@ -2,7 +2,6 @@
 // notice that a worker's primary changes (HA-157, HA-329, HA-330, HA-331, HA-332, HA-333, HA-335, HA-337, CTL-014, CTL-015).
 
 import Glibc
-import PatroniCore
 import Synchronization
 import TestSupport
 import Testing

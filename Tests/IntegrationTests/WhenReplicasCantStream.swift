@@ -1,6 +1,5 @@
 // A standby that receives no WAL from its upstream says why, and costs little while it waits.
 
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

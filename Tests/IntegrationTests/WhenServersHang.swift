@@ -1,7 +1,6 @@
 // Servers that are frozen rather than dead: nothing may wait for them, and they must do no harm when they thaw.
 
 import Glibc
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

@@ -2,7 +2,7 @@
 
 import Glibc
 import KubernetesTestServer
-import PatroniCore
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

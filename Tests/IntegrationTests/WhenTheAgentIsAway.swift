@@ -1,7 +1,7 @@
 // An agent that is frozen or dead can't stop its primary: the fencer does, before another member may lead.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

@@ -2,7 +2,7 @@
 // Facts: CFG-217.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Synchronization
 import Testing
 

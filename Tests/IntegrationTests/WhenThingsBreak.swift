@@ -2,7 +2,8 @@
 // Facts: HA-016, HA-076, HA-388, CFG-107, CFG-110.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

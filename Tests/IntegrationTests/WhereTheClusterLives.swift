@@ -1,6 +1,5 @@
 // After an upgrade or an edited file a member looks for its cluster in the wrong place: it must not become a second primary.
 
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

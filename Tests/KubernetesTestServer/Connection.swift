@@ -3,7 +3,7 @@
 import Glibc
 import NIOCore
 import NIOHTTP1
-import PatroniCore
+import PatroniSupport
 
 /// What a test does to a connection, sent down the pipeline.
 enum Harm: Sendable {

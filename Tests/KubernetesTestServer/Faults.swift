@@ -1,6 +1,6 @@
 // What goes wrong on purpose: which requests are met, and what happens to them.
 
-import PatroniCore
+import PatroniSupport
 
 /// Which requests a fault meets. Nil means any.
 package struct RequestPattern: Sendable, Hashable {

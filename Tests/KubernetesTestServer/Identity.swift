@@ -1,7 +1,7 @@
 // Who asks: bearer tokens of pods, their end, and what each may do.
 
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 
 /// A pod's name for itself, or nobody.
 struct Identity: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // One request as it arrived, and what it asks for in the API's words.
 
-import PatroniCore
+import PatroniSupport
 
 /// A complete request.
 struct Incoming: Sendable {

@@ -1,6 +1,5 @@
 // What a test makes go wrong: faults, rights, the store behind, watches.
 
-import PatroniCore
 import Synchronization
 
 extension KubernetesTestServer {

@@ -1,8 +1,9 @@
 // What a test reads and writes itself, past rights and faults, as an administrator or a controller would.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 extension KubernetesTestServer {

@@ -2,8 +2,9 @@
 
 import Glibc
 import NIOCore
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// How a test server is set up.

@@ -1,7 +1,7 @@
 // The objects and their history: one counter of versions for all, compare-and-swap, nothing written when nothing changes.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// One write, as watches and reads of the past see it.
 struct Change: Sendable {

@@ -1,6 +1,6 @@
 // The three kinds of patches: strategic merge, JSON merge, JSON patch.
 
-import PatroniCore
+import PatroniSupport
 
 enum PatchKind: String, Sendable {
     case strategic = "application/strategic-merge-patch+json"

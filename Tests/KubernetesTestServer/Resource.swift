@@ -1,7 +1,5 @@
 // The kinds of objects the test server keeps, and how they are named in paths and messages.
 
-import PatroniCore
-
 /// One resource of the API, `endpoints` or `leases.coordination.k8s.io`.
 struct Resource: Sendable, Hashable {
     var group = ""

@@ -1,6 +1,6 @@
 // Label and field selectors as the API server reads them.
 
-import PatroniCore
+import PatroniSupport
 
 /// What a list or a watch is restricted to.
 struct Selector: Sendable, Hashable {

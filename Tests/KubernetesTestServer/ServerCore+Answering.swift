@@ -1,6 +1,6 @@
 // How the server carries out what it is asked: who, may he, is the store there, then the object or the list.
 
-import PatroniCore
+import PatroniSupport
 
 extension ServerCore {
     func carryOut(

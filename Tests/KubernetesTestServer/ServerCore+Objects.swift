@@ -1,6 +1,6 @@
 // Requests about one object: read, replace, patch, delete.
 
-import PatroniCore
+import PatroniSupport
 
 extension ServerCore {
     func object(

@@ -1,7 +1,7 @@
 // The server's mind: one state behind all addresses, asked by the connections, changed by requests and by the tests.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// What a connection does with a request.

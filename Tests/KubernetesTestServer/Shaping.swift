@@ -1,6 +1,6 @@
 // What the server makes of an object before it keeps it: types checked, empty fields dropped, defaults filled in.
 
-import PatroniCore
+import PatroniSupport
 
 enum Shaping {
     /// The fields each kind has beside `metadata`; others are dropped, as a typed server does.

@@ -1,6 +1,6 @@
 // Refusals in the words of the real API server: `kind: Status` bodies.
 
-import PatroniCore
+import PatroniSupport
 
 /// Why a request is refused; its body is what the real server sends.
 struct StatusError: Error, Sendable {

@@ -1,7 +1,7 @@
 // What the server refuses to keep: names, labels, annotations, addresses, leases that are not as they should be.
 
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 
 enum Validation {
     static func problems(of object: JSONObject, _ resource: Resource, before: JSONObject? = nil) -> [FieldProblem] {

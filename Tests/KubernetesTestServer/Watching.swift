@@ -1,6 +1,6 @@
 // Watches: who waits for which changes, and the lines they get.
 
-import PatroniCore
+import PatroniSupport
 
 /// What a watching connection is told.
 enum WatchNews: Sendable {

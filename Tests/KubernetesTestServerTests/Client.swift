@@ -1,9 +1,10 @@
 // A plain HTTPS client for the test server's own tests: one question at a time, and watches read line by line.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 struct TestClient: Sendable {

@@ -1,8 +1,8 @@
 // The faults that tests of the store and of whole clusters rely on do what they say.
 
 import KubernetesTestServer
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,8 +1,8 @@
 // Leases and endpoint slices, as kube-apiserver 1.20.2 and 1.36.2 were seen to treat them.
 
 import KubernetesTestServer
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 import TestSupport
 import Testing
 

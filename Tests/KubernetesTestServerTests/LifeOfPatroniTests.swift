@@ -1,8 +1,8 @@
 // What three real Patroni members and a real API server said to each other, said to the test server again.
 
 import KubernetesTestServer
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,9 +1,9 @@
 // The recorded questions about API servers that end, start again, or are busy.
 
 import KubernetesTestServer
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 /// Each of these lines was recorded while something was done to the API server.

@@ -1,8 +1,8 @@
 // Exchanges recorded from a real API server (kube-apiserver 1.36.2), read from the files beside this one.
 
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 /// One line of a recording.

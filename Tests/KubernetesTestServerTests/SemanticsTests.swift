@@ -1,9 +1,9 @@
 // The test server is asked every single question that the real one was asked, and must answer alike.
 
 import KubernetesTestServer
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,11 +1,14 @@
 // For tests of the whole REST API: a real server on a free port, over an agent that remembers what it was asked.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import Testing
 

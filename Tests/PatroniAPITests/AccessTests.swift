@@ -1,11 +1,12 @@
 // Who may change things, and how members talk to each other.
 // Facts: API-022, API-023, API-026, API-028, API-029, API-030, API-031, CFG-068, CFG-075, CFG-076.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

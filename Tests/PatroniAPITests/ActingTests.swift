@@ -4,15 +4,17 @@
 // API-177, API-178, API-179, API-180, API-181, API-185, API-201, API-203, API-207.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
 @testable import PatroniAPI
+@testable import PatroniHA
 @testable import PatroniMembers
 
 @Suite("REST API: acting", .fewAtATime) struct ActingTests {

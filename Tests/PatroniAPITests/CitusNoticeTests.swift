@@ -1,8 +1,8 @@
 // What workers of a Citus cluster tell its coordinator, over the REST API.
 // Facts: API-024, API-027, API-182, HA-332.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
@@ -11,6 +11,7 @@ import Testing
 
 @testable import PatroniAPI
 @testable import PatroniMembers
+@testable import PatroniSupport
 
 @Suite("REST API: Citus", .fewAtATime) struct CitusNoticeTests {
     @Test func `a notice has Patroni's words, and is answered with OK whatever it says`() async throws {

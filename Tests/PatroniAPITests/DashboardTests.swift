@@ -1,13 +1,14 @@
 // `GET /dashboard`: the page, and the events that keep it true. What the page makes of them scripts/test-dashboard sees in a browser.
 
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import Testing
 
 @testable import PatroniAPI
+@testable import PatroniClusterModel
 
 @Suite("Dashboard") struct DashboardTests {
     @Test func `the page needs nothing from outside and may stand in no frame`() async throws {

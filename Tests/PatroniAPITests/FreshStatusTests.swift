@@ -1,9 +1,10 @@
 // How often PostgreSQL is asked for the REST API, and what is answered while it says nothing.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import Testing
 

@@ -3,8 +3,9 @@
 // API-047, API-048, API-049, API-050, API-051, API-052, API-053, API-056, API-057, API-058, API-059, API-183,
 // API-189, API-192, API-197, API-199, API-200, CFG-197.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @testable import PatroniAPI

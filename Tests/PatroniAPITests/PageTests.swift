@@ -5,9 +5,12 @@
 // API-106, API-107, API-108, API-109, API-110, API-111, API-112, API-113, API-114, API-115, API-116, API-117,
 // API-118, API-119, API-122, API-123, API-124, API-125, API-126, API-128, API-187, API-204, API-209.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @testable import PatroniAPI

@@ -1,10 +1,12 @@
 // A member of another cluster, or another member, answers at the address of a peer.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniMembers
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

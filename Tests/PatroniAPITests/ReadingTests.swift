@@ -2,10 +2,12 @@
 // Facts: API-008, API-011, API-012, API-015, API-016, API-017, API-054, API-060, API-061, API-062, API-063, API-064,
 // API-065, API-193, API-194, API-196.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import Testing
 

@@ -2,9 +2,10 @@
 // Facts: API-136, API-137, API-138, API-139, API-140, API-141, API-142, API-143, API-144, API-145, API-146, API-147,
 // API-148, API-149, API-150, API-151, API-152, API-153, API-154, API-156, API-157, API-158, API-160, API-188.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,7 +1,10 @@
 // `GET /why` reports lasting causes while the agent is retrying.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @testable import PatroniAPI

@@ -1,8 +1,11 @@
 // `GET /why`: what last changed at this member, for programs and for people.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniHTTP
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @testable import PatroniAPI

@@ -1,7 +1,7 @@
 // Preflight finds a pg_hba that locks the agent out before PostgreSQL has loaded it.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniAgent

@@ -1,12 +1,13 @@
 // The leader notices by itself that writes don't get through, and tells people.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPorts
 import Synchronization
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniLoop
 
 @Suite(.fewAtATime) struct BlockedWritesTests {

@@ -1,8 +1,10 @@
 // A worker's primary tells Citus' coordinator what becomes of it; the coordinator's primary keeps the list of nodes.
 // Facts: HA-157, HA-331, HA-332, HA-336, HA-337, HA-338.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

@@ -2,7 +2,6 @@
 
 import ArgumentParser
 import PatroniConfiguration
-import PatroniCore
 import Testing
 
 @testable import PatroniAgent

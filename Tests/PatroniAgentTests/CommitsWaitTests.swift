@@ -1,11 +1,13 @@
 // `synchronous_standby_names` on a real server: they count once commits wait for them.
 
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
+@testable import PatroniHA
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct CommitsWaitTests {

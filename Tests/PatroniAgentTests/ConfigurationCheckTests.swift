@@ -3,8 +3,8 @@
 
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @testable import PatroniAgent

@@ -1,9 +1,10 @@
 // The preflight check of configured commands.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @testable import PatroniAgent

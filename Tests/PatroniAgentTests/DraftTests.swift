@@ -2,7 +2,7 @@
 // Facts: CFG-306, CFG-307, CFG-308, CFG-309.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniAgent

@@ -1,9 +1,9 @@
 // A failover drill: a primary that plays dead is replaced, and comes back as a standby.
 
-import PatroniCore
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniLoop
 
 @Suite("Failover drill", .fewAtATime) struct DrillTests {

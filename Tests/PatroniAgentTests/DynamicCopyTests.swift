@@ -1,11 +1,11 @@
 // The copy of the dynamic configuration in the data directory.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniLoop
 
 @Suite(.fewAtATime) struct DynamicCopyTests {

@@ -1,13 +1,15 @@
 // Failsafe mode with real agents: writes go on without the store, and a promise is kept.
 // Facts: HA-218.
 
-import PatroniCore
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniAPI
+@testable import PatroniClusterModel
+@testable import PatroniHA
 @testable import PatroniLoop
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct FailsafeTests {
     private func inFailsafeMode(

@@ -1,12 +1,14 @@
 // An agent that begins while the store is away: readers stay, and a primary goes on for as long as nobody else can lead.
 
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
 @testable import PatroniAgent
+@testable import PatroniClusterModel
 @testable import PatroniLoop
 
 @Suite(.fewAtATime) struct FirstContactTests {

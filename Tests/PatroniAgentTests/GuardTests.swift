@@ -1,11 +1,13 @@
 // What the guard of the lease is told: never more than the lease, and nothing when nobody could take over.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniLoop
 
 /// Remembers what it was told last.

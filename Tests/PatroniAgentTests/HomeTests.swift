@@ -1,9 +1,11 @@
 // A store that keeps silent about a cluster whose place is in question.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import Testing
 

@@ -1,11 +1,13 @@
 // The lease: never believed longer than the store keeps it, and a primary is gone before it ends.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniLoop
 
 @Suite(.fewAtATime) struct LeaseTests {

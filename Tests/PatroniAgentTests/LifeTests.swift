@@ -1,13 +1,15 @@
 // The ordinary life of a cluster: it is created, grows, fails over, is paused, and ends.
 // Facts: HA-304, HA-307, HA-324, HA-325, HA-326.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniLoop
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct LifeTests {
     @Test func `the first member creates the cluster and the second follows it`() async throws {

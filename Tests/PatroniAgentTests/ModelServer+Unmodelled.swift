@@ -1,7 +1,9 @@
 // The server operations that the model server of these tests does not model, each with its fixed result.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 extension ModelServer {
     func isReachable(_ member: Member, by deadline: Moment) async -> Bool { true }

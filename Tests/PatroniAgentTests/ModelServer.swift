@@ -1,9 +1,12 @@
 // A PostgreSQL made of a few numbers: enough for the agent to lead it through its life.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import TestSupport
 

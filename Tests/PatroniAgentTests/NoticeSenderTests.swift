@@ -2,10 +2,12 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

@@ -3,11 +3,12 @@
 import Glibc
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniPostgres
 
 /// A database of its own for one test.

@@ -1,6 +1,7 @@
 // The loop must not wake itself again and again: what it counts, and what it believes of a receiver.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @testable import PatroniLoop

@@ -1,12 +1,13 @@
 // What preflight makes of what it sees.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import Testing
 
 @testable import PatroniAgent
 @testable import PatroniPlatform
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite("Preflight") struct PreflightTests {
     @Test func `one thing that is in the way makes the status 1, a warning does not`() {

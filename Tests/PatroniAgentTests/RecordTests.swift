@@ -1,8 +1,11 @@
 // What an agent writes down, and what can be done with it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

@@ -1,9 +1,11 @@
 // A real PostgreSQL that lets its agent not in: it is no silent one, and goes by the settings that let the agent in again.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

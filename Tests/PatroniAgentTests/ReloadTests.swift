@@ -1,9 +1,9 @@
 // Settings that others change past the agent, by ALTER SYSTEM and a reload of their own.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

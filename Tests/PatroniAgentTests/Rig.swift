@@ -2,11 +2,12 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @testable import PatroniAgent

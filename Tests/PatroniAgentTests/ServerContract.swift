@@ -1,9 +1,11 @@
 // What every server owes the agent when a job was called off or the lease has ended: the same questions for the real one, the
 // simulator's and these tests' own, as each finds mistakes only if it does what the others do.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 @testable import PatroniPostgres
 

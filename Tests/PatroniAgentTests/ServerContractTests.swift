@@ -3,12 +3,12 @@
 import Glibc
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniLoop
 @testable import PatroniPostgres
 @testable import PatroniSimulation

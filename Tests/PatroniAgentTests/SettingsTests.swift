@@ -1,10 +1,11 @@
 // New settings for a real server: what somebody else has changed, and who must not be disturbed.
 // Facts: CFG-274, CFG-276, CFG-278, CFG-280, HA-287.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,12 +1,13 @@
 // A cluster that replicates from another one, in one process: it is created, loses its leader, changes its kind.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniLoop
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct StandbyClusterTests {
     private static let elsewhere = #", "standby_cluster": {"host": "elsewhere"}"#

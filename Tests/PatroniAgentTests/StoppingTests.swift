@@ -1,9 +1,11 @@
 // A stop that is called off, or that belongs to something that is: PostgreSQL gets the time that it needs.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,12 +1,14 @@
 // A primary that starts in synchronous mode: whom its first commits wait for.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniLoop
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct SynchronousStartTests {
     /// alpha has led before, and nobody was synchronous when it last looked.

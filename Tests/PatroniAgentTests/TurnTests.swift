@@ -1,9 +1,11 @@
 // What may happen in the middle of a turn, and what must not hold it up.
 // Facts: HA-059, HA-061, DCS-014, DCS-053, DCS-104.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

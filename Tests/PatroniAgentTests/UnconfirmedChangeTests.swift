@@ -1,10 +1,11 @@
 // Real agents on a real store undo what nobody confirms.
 
-import PatroniCore
+import PatroniClusterModel
 import TestSupport
 import Testing
 
 @testable import PatroniLoop
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct UnconfirmedChangesTests {
     /// Writes `ttl: 40` as `patronictl edit-config --confirm` does, to be confirmed within an hour.

@@ -1,8 +1,9 @@
 // The real embedded store behind a bad line: slow, silent, or losing what comes back.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// What the line does to requests.

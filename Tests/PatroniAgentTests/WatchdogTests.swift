@@ -3,9 +3,10 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,7 +1,6 @@
 // Addresses as people write them, in every form that Patroni takes.
 // Facts: CFG-043.
 
-import PatroniCore
 import Testing
 
 @testable import PatroniConfiguration

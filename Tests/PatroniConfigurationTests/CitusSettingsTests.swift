@@ -1,7 +1,8 @@
 // Which group of a Citus cluster a member belongs to, and what follows from that.
 // Facts: CFG-024, CFG-025, CFG-187, CFG-188.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -2,7 +2,8 @@
 // Facts: CFG-010, CFG-016, CFG-019, CFG-021, CFG-022, CFG-203, CFG-204, CFG-205, CFG-206, CFG-211, CFG-212, CFG-214,
 // CFG-219, API-191, HA-221, CFG-223, CFG-121.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,7 +1,7 @@
 // PATRONI_* variables.
 // Facts: CFG-044, CFG-045, CFG-046, CFG-512, CFG-513, CFG-531.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,6 +1,5 @@
 // Values that are allowed, and with which a member can't do its work.
 
-import PatroniCore
 import Testing
 
 @testable import PatroniConfiguration

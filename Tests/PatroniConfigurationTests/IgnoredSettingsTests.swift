@@ -1,6 +1,6 @@
 // Settings without effect are named, and nothing else is.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -2,8 +2,9 @@
 // Facts: CFG-029, CFG-031, CFG-034, CFG-094, CFG-113, CFG-134, CFG-135, CFG-136, CFG-137, CFG-138, CFG-139, CFG-142,
 // HA-381, TOOL-074.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,6 +1,6 @@
 // Numbers that Patroni runs with are accepted, and rejected values reveal no secret.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import Testing
 

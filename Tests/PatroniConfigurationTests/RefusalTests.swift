@@ -1,6 +1,6 @@
 // What would leave a door open, or make an empty cluster of a backup, is refused before anything begins.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,7 +1,7 @@
 // Environment variables that Kubernetes sets for Services.
 // Facts: CFG-531.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,7 +1,8 @@
 // `patronictl config explain`: which of those who say something about a setting is heard.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @Suite struct SettingExplanationTests {

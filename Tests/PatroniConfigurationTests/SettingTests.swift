@@ -4,7 +4,8 @@
 // CFG-133, CFG-144, CFG-145, CFG-146, CFG-147, CFG-148, CFG-149, CFG-150, CFG-151, CFG-152, CFG-153, CFG-154, CFG-155, CFG-156,
 // CFG-157, CFG-208, CFG-209, CFG-220, CFG-221, CFG-222, CFG-227, CFG-228, CFG-229, CFG-230, CFG-231, CFG-233.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -2,8 +2,8 @@
 // Facts: CFG-002, CFG-003, CFG-004, CFG-005, CFG-006, CFG-007, CFG-008, CFG-009, CFG-011.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -2,7 +2,7 @@
 // integration tests.
 // Facts: CFG-296, CFG-298, CFG-299, CFG-303, CFG-304, CFG-305.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,7 +1,7 @@
 // What every single variable means: Tests/Facts/VariableFactTests.tsv, row by row.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,6 +1,6 @@
 // Every variable that the reference documents has to arrive where the agent or patronictl looks.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,7 +1,7 @@
 // YAML 1.1 in and out. The golden texts were written by PyYAML 6.
 // Facts: CFG-033.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,7 +1,8 @@
 // What the sections `zookeeper` and `exhibitor` mean.
 // Facts: CFG-030, CFG-158, CFG-159, CFG-160, CFG-161, CFG-162, CFG-163, CFG-164.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -5,12 +5,13 @@
 import Glibc
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniControl
 
 /// Types lines and remembers what was printed.

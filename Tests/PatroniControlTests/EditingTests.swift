@@ -2,9 +2,10 @@
 // Facts: CTL-006, CTL-007, CTL-008, CTL-041, CTL-104, CTL-107, CTL-109, CTL-114, CTL-124.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniControl
 
 @Suite struct EditingTests {

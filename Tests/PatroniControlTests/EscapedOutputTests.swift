@@ -1,6 +1,5 @@
 // Text from outside stays text in tables and connection strings.
 
-import PatroniCore
 import Testing
 
 @testable import PatroniControl

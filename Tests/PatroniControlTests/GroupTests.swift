@@ -3,13 +3,14 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniControl
+@testable import PatroniSupport
 
 @Suite struct GroupTableTests {
     private func member(_ name: String, _ port: Int, _ role: String) -> (String, String) {

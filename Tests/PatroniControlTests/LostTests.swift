@@ -1,6 +1,8 @@
 // What `patronictl lost` makes of the members' answers.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
+import PatroniWALRecovery
 import Testing
 
 @testable import PatroniControl

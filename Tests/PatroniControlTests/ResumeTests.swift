@@ -2,15 +2,17 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniControl
+@testable import PatroniSupport
 
 /// A scripted terminal with a person in front of it.
 private struct InteractiveTerminal: Terminal {

@@ -2,7 +2,7 @@
 // Facts: CTL-023, CTL-077, CTL-078, CTL-079, CTL-081, CTL-082, CTL-083, CTL-084, CTL-085, CTL-086, CTL-087, CTL-088,
 // CTL-089, CTL-090, CTL-091, CTL-092, CTL-094, CTL-095, CTL-096, CTL-129.
 
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 @testable import PatroniControl

@@ -1,7 +1,9 @@
 // What `patronictl top` shows: states of a cluster on screens of several sizes, as text.
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
 import Testing
 
 @testable import PatroniControl

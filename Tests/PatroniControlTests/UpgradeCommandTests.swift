@@ -1,7 +1,8 @@
 // The command line of `patronictl upgrade`, and the downtime that it reports.
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @testable import PatroniControl

@@ -1,9 +1,10 @@
 // What may stand behind `what-if`, and how `ready` ends when nobody can tell.
 
-import PatroniCore
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniControl
+@testable import PatroniDiagnostics
 
 @Suite("what-if and ready") struct WhatIfTests {
     static let sentences: [(String, String?, WhatIfWords.Question)] = [

@@ -2,8 +2,10 @@
 
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniControl
-@testable import PatroniCore
+@testable import PatroniDiagnostics
+@testable import PatroniSupport
 
 @Suite("why") struct WhyTests {
     private let noon = WallTime(secondsSince1970: 1_795_262_400)

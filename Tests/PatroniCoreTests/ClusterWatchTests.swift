@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniSupport
 
 @Suite("Notices") struct ClusterWatchTests {
     private static let patience = ClusterWatch.patience(ClusterSettings())

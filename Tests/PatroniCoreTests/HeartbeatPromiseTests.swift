@@ -2,7 +2,10 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Heartbeat promises") struct HeartbeatPromiseTests {
     private static let sync = SyncState(

@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("The one owner of the lease") struct LeaderLeaseTests {
     /// Seconds since the beginning; `-`: no limit, `never`: no primary may be made.

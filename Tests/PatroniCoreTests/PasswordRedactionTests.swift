@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniSupport
 
 @Suite struct PasswordRedactionTests {
     @Test(arguments: [

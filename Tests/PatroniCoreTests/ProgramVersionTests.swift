@@ -1,6 +1,6 @@
 // This program's own version, beside the one that tools compare.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @Suite struct ProgramVersionTests {

@@ -2,7 +2,10 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("A promotion") struct PromotionTests {
     private static func terms(_ mode: SynchronousMode, _ sync: SyncState = .none) -> Promotion.Terms {

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Words of the log") struct ReasonTextTests {
     static let switchover = FailoverRequest.switchover(to: "beta")
@@ -184,7 +186,7 @@ import Testing
                 switch decision {
                 case .settled(let reason, _), .halt(let reason), .withdraw(let reason), .act(_, let reason):
                     #expect(reason.text("alpha").contains(" "), "\(reason)")
-                    #expect(!reason.text("alpha").contains("PatroniCore."), "\(reason)")
+                    #expect(reason.text("alpha").firstMatch(of: #/Patroni[A-Z]\w+\./#) == nil, "\(reason)")
                 case .ask: break
                 }
             }

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Shutdown") struct ShutdownTests {
     static let ending = Observation.primary.with { $0.isShuttingDown = true }

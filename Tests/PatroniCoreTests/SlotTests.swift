@@ -4,7 +4,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite struct WantedSlotsTests {
     private func member(_ name: String, _ tags: JSONObject = [:], position: UInt64? = nil) -> Member {

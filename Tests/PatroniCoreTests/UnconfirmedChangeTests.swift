@@ -1,6 +1,7 @@
 // A change that nobody confirms: what is undone, when, by whom, and what others may do meanwhile.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @Suite struct UnconfirmedChangeTests {

@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite struct UnmanagedSlotTests {
     private struct Rounds {

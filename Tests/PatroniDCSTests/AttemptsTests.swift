@@ -1,8 +1,9 @@
 // How a request to a store's servers is repeated: which server is asked next, for how long, and when nobody is.
 // Facts: DCS-055, DCS-081, DCS-173.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniDCS

@@ -1,10 +1,11 @@
 // A real Consul for tests, where there is one: `scripts/install-dependencies` fetches it.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 /// One agent that is its own server.

@@ -1,10 +1,12 @@
 // What Consul's agent loses, refuses and takes along, without saying so to whoever uses it.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -2,12 +2,13 @@
 // Facts: DCS-111, DCS-113, DCS-114, DCS-115, DCS-116, DCS-125, DCS-126, DCS-127, DCS-128, DCS-195.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniDCS
 
 @Suite(.enabled(if: ConsulAgent.program != nil, "consul is not installed")) struct ConsulTests {

@@ -3,14 +3,15 @@
 import CSQLite
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
+@testable import PatroniSupport
 
 enum Etcd3SettingsForTests {
     static func settings(_ names: [String]) -> Etcd3Settings {

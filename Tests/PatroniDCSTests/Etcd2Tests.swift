@@ -1,11 +1,12 @@
 // etcd's old API beside Patroni: the same keys with the same conditions, and each respects the other's lock.
 // Facts: DCS-062, DCS-063, DCS-064, DCS-065, DCS-066, DCS-067, DCS-068, DCS-069.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @testable import PatroniDCS

@@ -2,15 +2,16 @@
 // Facts: DCS-076, DCS-080, DCS-084, DCS-105.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
-@testable import PatroniKeys
+@testable import PatroniDCSCore
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct Etcd3ClusterTests {
     @Test(arguments: [SIGKILL, SIGSTOP]) func oneOfThreeServersMayFail(signal: Int32) async throws {

@@ -2,15 +2,16 @@
 // Facts: DCS-006, DCS-086, DCS-088, DCS-089, DCS-090, DCS-091, DCS-092, DCS-093, DCS-094, DCS-107, DCS-005, DCS-007,
 // DCS-008, DCS-010.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 
 @Suite(.fewAtATime) struct Etcd3WireTests {
     let path = ClusterPath(ClusterID(namespace: "service", scope: "batman"))

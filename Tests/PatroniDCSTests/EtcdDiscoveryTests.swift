@@ -2,8 +2,9 @@
 // Facts: DCS-074, DCS-078, CFG-140, CFG-141.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,14 +1,15 @@
 // A real etcd that is frozen, killed, emptied, or whose answers get lost: what is not known is never called lost.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct EtcdOddAnswersTests {
     @Test(arguments: [SIGSTOP, SIGKILL]) func `without an answer nothing is lost`(_ signal: Int32) async throws {

@@ -1,17 +1,18 @@
 // What a quiet cluster asks of a real etcd, and that the watched copy is never believed for longer than it is right.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 
 @Suite(.fewAtATime) struct EtcdQuietTurnTests {
     /// A leader and a replica who have seen each other, and their watches stand.

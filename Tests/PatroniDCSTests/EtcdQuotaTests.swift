@@ -1,9 +1,11 @@
 // An etcd that has exceeded its quota renews leases and deletes keys, but rejects writes.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
 import TestSupport
 import Testing
+
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct EtcdQuotaTests {
     @Test func `a leader can still invalidate its list of successors`() async throws {

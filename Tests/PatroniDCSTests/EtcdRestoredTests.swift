@@ -1,14 +1,15 @@
 // etcd comes back with a shorter history, from a backup or empty: its revisions are lower than those that members know.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniDCS
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 
 @Suite("etcd with a shorter history", .fewAtATime) struct EtcdRestoredTests {
     private func write(_ count: Int, _ store: any ConfigurationStore, _ bench: StoreBench) async {

@@ -1,9 +1,10 @@
 // When etcd comes back after an outage: leaders at once, all others one after the other.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -2,7 +2,7 @@
 // Facts: CFG-164, DCS-143.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
@@ -12,6 +12,7 @@ import Testing
 
 @testable import PatroniConfiguration
 @testable import PatroniDCS
+@testable import PatroniSupport
 
 /// Answers the one question that Exhibitor is asked.
 private final class ExhibitorStandIn: Sendable {

@@ -1,11 +1,11 @@
 // When a session is renewed, and when another one is made.
 // Facts: DCS-096.
 
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 import Testing
 
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 
 @Suite("Sessions") struct KeySessionTests {
     private func at(_ seconds: Double) -> Moment { Moment(nanoseconds: 0) + .seconds(seconds) }

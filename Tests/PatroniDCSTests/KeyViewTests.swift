@@ -1,9 +1,10 @@
 // When the watched copy may be believed.
 // Facts: DCS-076, DCS-208.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @Suite struct KeyViewTests {

@@ -3,10 +3,11 @@
 import Glibc
 import KubernetesTestServer
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import Testing
 

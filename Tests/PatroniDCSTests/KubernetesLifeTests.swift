@@ -1,10 +1,11 @@
 // How the store in Kubernetes lives with a busy server, lost nodes and a long past; and kubeconfig files.
 
 import KubernetesTestServer
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

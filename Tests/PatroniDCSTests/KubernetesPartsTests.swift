@@ -2,8 +2,10 @@
 // Facts: DCS-145, DCS-146, DCS-147, DCS-148, DCS-154, DCS-155, DCS-156, DCS-160, DCS-162, DCS-166, DCS-171, DCS-194,
 // CFG-165, CFG-168, CFG-169, CFG-170, CFG-171, CFG-172.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniHTTP
+import PatroniSupport
 import Testing
 
 @testable import PatroniConfiguration

@@ -1,10 +1,11 @@
 // The Kubernetes DCS when other clients delete or change its objects, the API server is overloaded, or its etcd is restored.
 
 import KubernetesTestServer
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

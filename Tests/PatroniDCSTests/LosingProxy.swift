@@ -2,9 +2,10 @@
 // passed on.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// Passes requests on; `lose(next:)` swallows the answer to the next request for a path.

@@ -1,7 +1,8 @@
 // A cluster whose keys are not where the configuration leads is found: in the same store, and in those of other sections.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPorts
 import TestSupport
 import Testing

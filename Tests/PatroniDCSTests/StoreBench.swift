@@ -3,16 +3,17 @@
 import CSQLite
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 
 /// The kinds of store that keep the contract.
 enum StoreKind: String, CaseIterable, Sendable {

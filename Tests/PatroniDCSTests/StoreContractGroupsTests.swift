@@ -1,10 +1,12 @@
 // The groups of a Citus cluster: each with keys of its own, all of them in one view.
 // Facts: DCS-001, DCS-060, DCS-202.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
 import TestSupport
 import Testing
+
+@testable import PatroniSupport
 
 @Suite("Store contract: groups", .fewAtATime) struct StoreContractGroupsTests {
     @Test(arguments: StoreKind.allCases) func everyGroupHasALeaderOfItsOwn(kind: StoreKind) async throws {

@@ -1,14 +1,15 @@
 // The contract of every store, part two: the other keys, compare-and-swap, what is not written again.
 // Facts: DCS-011, DCS-035, DCS-050, DCS-052, DCS-191, DCS-207.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 
 @Suite(.fewAtATime) struct StoreContractKeysTests {
     @Test(arguments: StoreKind.allCases) func anEmptyClusterReadsAsEmpty(kind: StoreKind) async throws {

@@ -1,13 +1,14 @@
 // The contract of every store, part one: the leader key and the session it hangs on.
 // Facts: DCS-003, DCS-048, DCS-049, DCS-054, DCS-096, DCS-097, DCS-098, DCS-099.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct StoreContractLeaderTests {
     @Test(arguments: StoreKind.allCases) func theFirstToAskLeadsAndOthersHearWho(kind: StoreKind) async throws {

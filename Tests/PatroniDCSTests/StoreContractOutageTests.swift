@@ -1,13 +1,14 @@
 // The contract of every store, part three: what happens when it does not answer, and afterwards.
 // Facts: DCS-051.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct StoreContractOutageTests {
     @Test(arguments: StoreKind.allCases) func aSilentStoreIsSaidByTheDeadlineAndComesBack(

@@ -1,12 +1,13 @@
 // The contract of every store, part four: `/sync` changes hands, and the leader key with it, before the lease has ended.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import TestSupport
 import Testing
 
 @testable import PatroniDCS
+@testable import PatroniHA
 
 @Suite(.fewAtATime) struct StoreContractTakeoverTests {
     private static let before = SyncState(leader: "a", quorum: 1, standbys: ["b", "c"])

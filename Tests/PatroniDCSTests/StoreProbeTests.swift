@@ -2,9 +2,10 @@
 // Facts: DCS-177, DCS-178, DCS-180.
 
 import KubernetesTestServer
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,8 +1,8 @@
 // A store's server as a process of a test: it ends with the test process, whatever becomes of that.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 /// One server that a test may kill, stop and start again. Its files are below `root`, which goes with the last of them.

@@ -1,6 +1,6 @@
 // ZooKeeper's nodes above the cluster's own folder belong to others, who may close them.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
@@ -8,6 +8,7 @@ import TestSupport
 import Testing
 
 @testable import PatroniDCS
+@testable import PatroniSupport
 
 @Suite(.fewAtATime, .enabled(if: ZooKeeperServers.java != nil, "ZooKeeper is not installed"))
 struct ZooKeeperRightsTests {

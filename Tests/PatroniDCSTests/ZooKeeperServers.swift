@@ -1,10 +1,11 @@
 // Real ZooKeeper servers for tests: on free ports, in temporary directories, gone with the test process.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @testable import PatroniDCS

@@ -3,16 +3,17 @@
 // Facts: CFG-158, CFG-159, CFG-160, CFG-162, CFG-163, DCS-129, DCS-132, DCS-133, DCS-135, DCS-138, DCS-139, DCS-142.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
 @testable import PatroniConfiguration
 @testable import PatroniDCS
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 
 @Suite(.fewAtATime, .enabled(if: ZooKeeperServers.java != nil, "ZooKeeper is not installed")) struct ZooKeeperTests {
     /// A client of somebody else's, past most of the code under test.

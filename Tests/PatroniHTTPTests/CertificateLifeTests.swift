@@ -1,6 +1,6 @@
 // How long before its end a certificate is called to mind.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniHTTP

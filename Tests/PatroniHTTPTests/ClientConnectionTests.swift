@@ -3,9 +3,9 @@
 import NIOCore
 import NIOPosix
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

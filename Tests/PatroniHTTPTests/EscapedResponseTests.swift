@@ -1,6 +1,6 @@
 // Text from outside stays text in pages and headers.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniHTTP

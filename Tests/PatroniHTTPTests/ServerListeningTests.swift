@@ -2,7 +2,7 @@
 // Facts: API-002, CFG-066.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import TestSupport

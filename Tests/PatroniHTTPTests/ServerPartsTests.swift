@@ -1,8 +1,8 @@
 // The server's values: request targets, networks, dates.
 
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @Suite("Requests and addresses") struct ServerPartsTests {

@@ -3,9 +3,10 @@
 import Logging
 import NIOCore
 import NIOPosix
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import Testing
 

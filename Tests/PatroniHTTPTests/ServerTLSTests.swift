@@ -3,10 +3,11 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,7 +1,6 @@
 // The HTTP server against clients that behave, and clients that don't.
 // Facts: API-006, API-007, CFG-077.
 
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import TestSupport

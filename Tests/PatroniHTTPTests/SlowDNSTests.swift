@@ -1,9 +1,9 @@
 // The client when name resolution is slow or fails.
 
 import Glibc
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

@@ -3,12 +3,12 @@
 
 import Glibc
 import Logging
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import Testing
 
 @testable import PatroniHelpers
+@testable import PatroniSupport
 
 @Suite("patroni_aws") struct AWSTests {
     private static let document = "GET /latest/dynamic/instance-identity/document"

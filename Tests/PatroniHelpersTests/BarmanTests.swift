@@ -3,12 +3,12 @@
 // Facts: TOOL-006, TOOL-031, TOOL-032, TOOL-033, TOOL-034, TOOL-035, TOOL-036, TOOL-037, TOOL-038, TOOL-039,
 // TOOL-040, TOOL-041, TOOL-042, TOOL-043, TOOL-044, TOOL-082, TOOL-083.
 
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import Testing
 
 @testable import PatroniHelpers
+@testable import PatroniSupport
 
 @Suite("patroni_barman") struct BarmanTests {
     private static let operations = "/servers/main/operations"

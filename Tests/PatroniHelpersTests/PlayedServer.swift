@@ -1,9 +1,10 @@
 // Answers as a test has written them down, for services that can't be had here or that must misbehave on purpose.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// Answers each request with the next text for its method and path; the last one stays.

@@ -2,7 +2,7 @@
 // Facts: TOOL-015, TOOL-016, TOOL-017, TOOL-018, TOOL-019, TOOL-020, TOOL-021, TOOL-022, TOOL-023, TOOL-024,
 // TOOL-025, TOOL-081.
 
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 @testable import PatroniHelpers

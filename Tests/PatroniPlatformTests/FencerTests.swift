@@ -1,7 +1,7 @@
 // The fencer ends what lives in a data directory when its deadline passes, whatever happens to whoever started it.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniPlatform

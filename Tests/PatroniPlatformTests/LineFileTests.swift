@@ -2,8 +2,8 @@
 
 import Dispatch
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import Testing
 

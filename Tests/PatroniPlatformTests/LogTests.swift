@@ -3,7 +3,7 @@
 
 import Glibc
 import Logging
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniPlatform

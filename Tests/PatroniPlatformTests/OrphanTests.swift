@@ -1,7 +1,7 @@
 // Processes that are not children of the process that starts them.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniPlatform

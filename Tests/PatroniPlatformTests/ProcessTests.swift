@@ -2,7 +2,7 @@
 
 import Dispatch
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

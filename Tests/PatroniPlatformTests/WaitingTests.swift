@@ -2,7 +2,7 @@
 
 import FoundationEssentials
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @testable import PatroniPlatform

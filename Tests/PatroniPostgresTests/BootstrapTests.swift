@@ -3,12 +3,13 @@
 
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct BootstrapTests {
     @Test func `a new cluster has its users, its rights and its files`() async throws {

@@ -2,11 +2,12 @@
 
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniPostgres
 
 /// Files with their folders below a new directory; `a -> b` is a link.

@@ -1,8 +1,8 @@
 // The operator's scripts: what they are told, and which one is ended by which.
 // Facts: HA-301, HA-306, HA-308, HA-309, HA-406, CFG-114, CFG-118.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing

@@ -1,7 +1,9 @@
 // pg_dist_node: which calls lead from what the table holds to what it ought to hold, and in which order. No server.
 // Facts: HA-333, HA-334, HA-335, HA-336, HA-285.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 import Testing
 
 @testable import PatroniPostgres

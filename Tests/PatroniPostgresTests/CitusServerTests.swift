@@ -2,9 +2,10 @@
 // Facts: HA-318, HA-329, HA-330, HA-331, HA-333, HA-338.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

@@ -2,13 +2,14 @@
 // Facts: HA-318.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite("Connection strings") struct ConnectionStringTests {
     @Test func `values are escaped, and the order is Patroni's`() {

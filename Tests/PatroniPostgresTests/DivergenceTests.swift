@@ -1,6 +1,7 @@
 // When does a server hold something that the leader never had?
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import TestSupport
 import Testing
 

@@ -1,8 +1,10 @@
 // Text reaches PostgreSQL unchanged, even if a delimiter in it is part of a larger grapheme cluster.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

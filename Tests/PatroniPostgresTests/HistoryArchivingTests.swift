@@ -1,13 +1,14 @@
 // Which histories the archive gets after a promotion that has left numbers out, and what a restore makes of them.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite("Histories in the archive", .fewAtATime) struct HistoryArchivingTests {
     /// Archives through a library where there is one: no program but the server can do that.

@@ -1,12 +1,14 @@
 // What the local server says about itself, as primary, as standby, and after promotion.
 // Facts: HA-320, HA-385.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniPostgres
 
 @Suite("Inspection", .fewAtATime) struct InspectionTests {

@@ -1,9 +1,10 @@
 // A busy primary shows signs of life while the status query fails; a hung one does not.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

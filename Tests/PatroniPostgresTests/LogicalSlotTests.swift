@@ -1,13 +1,15 @@
 // Permanent logical slots with real servers: made on the primary, copied to a standby, moved on there.
 // Facts: HA-271, HA-273.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct LogicalSlotTests {
     @Test func `bytes are read from their digits`() {

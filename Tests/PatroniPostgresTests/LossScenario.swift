@@ -1,10 +1,10 @@
 // Generates a database with random tables, and random transactions on them.
 
-import PatroniCore
 import TestSupport
 
 @testable import PatroniPostgres
 @testable import PatroniSimulation
+@testable import PatroniSupport
 
 struct LossScenario {
     private struct Table {

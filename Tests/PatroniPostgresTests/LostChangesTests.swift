@@ -1,11 +1,12 @@
 // The script of `patronictl lost show`, replayed with psql after a real failover.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniPostgres
 @testable import PatroniWAL
 

@@ -2,11 +2,12 @@
 // PATRONI_LOST_SEED and PATRONI_LOST_FAILOVERS select a longer run.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct LostPropertyTests {

@@ -1,8 +1,10 @@
 // Loses transactions in a real failover, decodes the kept WAL, and replays the script with psql.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
+import PatroniWALRecovery
 import TestSupport
 import Testing
 
@@ -37,7 +39,7 @@ struct LostReplay {
             }
         }
         script += renderer.endTail() + renderer.finish(gaps: gaps)
-        #expect(!script.unicodeScalars.contains { $0 != "\n" && ReplayText.needsEscape($0) })
+        #expect(!script.unicodeScalars.contains { $0 != "\n" && $0.needsEscape })
     }
 
     /// Runs the script on the new primary. Returns psql's messages if it fails.

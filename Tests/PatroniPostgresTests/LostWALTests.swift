@@ -1,14 +1,17 @@
 // What a server had committed alone is counted from its WAL, and kept before it is thrown away.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
-import PatroniWAL
+import PatroniWALRecovery
 import TestSupport
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniPostgres
+@testable import PatroniSupport
+@testable import PatroniWAL
 
 @Suite(.fewAtATime) struct LostWALTests {
     /// What the server has committed since `fork`, with the names of its own catalogue.

@@ -2,11 +2,12 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import Synchronization
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 /// Collects warnings and errors.
 final class RecordedWarnings: Sendable {

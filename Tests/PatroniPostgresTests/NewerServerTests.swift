@@ -1,7 +1,7 @@
 // What PostgreSQL 17 to 19 do otherwise than those before: their files on any machine, the rest on the server under test
 // (`make versions`).
 
-import PatroniCore
+import PatroniClusterModel
 import TestSupport
 import Testing
 

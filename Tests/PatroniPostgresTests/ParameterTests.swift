@@ -1,10 +1,10 @@
 // Settings: reading numbers with units, the rules of each version, and what a change needs.
 // Facts: CFG-037, CFG-038, CFG-039, CFG-040, CFG-041, CFG-042, CFG-254, CFG-265, CFG-277, CFG-279, CFG-281, CFG-282.
 
-import PatroniCore
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite struct ParameterNumberTests {
     @Test(

@@ -1,7 +1,7 @@
 // PostgreSQL does not start: it says itself why, and the agent passes that on, wherever it was written.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

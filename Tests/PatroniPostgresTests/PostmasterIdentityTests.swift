@@ -2,8 +2,8 @@
 // Facts: HA-017, HA-323.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

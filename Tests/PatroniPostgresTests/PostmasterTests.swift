@@ -2,11 +2,13 @@
 // Facts: HA-016, HA-017, HA-312, HA-316, HA-323, CFG-517, CFG-514.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniPostgres
 
 @Suite("Postmaster", .fewAtATime) struct PostmasterTests {

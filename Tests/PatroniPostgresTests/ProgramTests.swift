@@ -1,8 +1,8 @@
 // Running programs: results, bounds, and that nothing survives a deadline or a cancellation.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,12 +1,13 @@
 // The file by which a standby is told to promote: never there before the last look at the lease, nor after a request in vain.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniPostgres
 
 @Suite("A request to promote", .fewAtATime) struct PromotionRequestTests {

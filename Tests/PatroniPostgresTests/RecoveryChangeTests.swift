@@ -1,7 +1,7 @@
 // What it takes to let a running standby follow somebody.
 // Facts: HA-254, HA-256, HA-257, HA-259, HA-260.
 
-import PatroniCore
+import PatroniClusterModel
 import TestSupport
 import Testing
 

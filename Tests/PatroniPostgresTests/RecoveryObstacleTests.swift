@@ -2,11 +2,12 @@
 
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
 @testable import PatroniPostgres
 
 @Suite("Obstacles to recovery", .fewAtATime) struct RecoveryObstacleTests {

@@ -1,7 +1,7 @@
 // A restored data directory is recovered to its target, or PostgreSQL is not started.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 import TestSupport

@@ -1,12 +1,14 @@
 // What a standby cluster tells its servers and tools about the other cluster.
 // Facts: HA-066, HA-222, HA-223, HA-225, HA-229.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniPostgres
 
 @Suite(.fewAtATime) struct RemoteSourceTests {

@@ -1,9 +1,11 @@
 // Replicas of a real server: cloning, following, changing the upstream, slots.
 // Facts: HA-067, HA-070, HA-253, CFG-250, CFG-277, CFG-115.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

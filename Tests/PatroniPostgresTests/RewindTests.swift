@@ -2,13 +2,15 @@
 // Facts: HA-077, HA-235, HA-237, HA-240, HA-243.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct RewindTests {
     /// A primary and its streaming replica with a table in both.

@@ -2,12 +2,14 @@
 // Facts: CFG-242, CFG-250, CFG-251, CFG-254, CFG-255, CFG-258, CFG-262, HA-258, HA-312, CFG-234, CFG-235, CFG-236,
 // CFG-237, CFG-238, CFG-239, CFG-240, CFG-241, CFG-243, CFG-244, CFG-245, CFG-246, CFG-247, CFG-248, CFG-253, HA-251.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 extension LocalServer {
     /// A member as in postgres0.yml.

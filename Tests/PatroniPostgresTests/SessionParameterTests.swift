@@ -1,12 +1,14 @@
 // The agent's sessions work under unusual server defaults, and still report those defaults.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct SessionParameterTests {
     private static let defaults = [

@@ -1,13 +1,14 @@
 // Several addresses: each is asked, also behind one that says nothing.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 /// Takes connections and never says a word, as a server on a dead disk does.
 private final class SilentHost: Sendable {

@@ -1,7 +1,7 @@
 // Numbers that a promotion leaves out: what lies in pg_wal, and what is cleared away when nothing came of it.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import Testing
 

@@ -1,9 +1,10 @@
 // Slot maintenance on real servers: slots that users create, and configured slots that do not work.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 

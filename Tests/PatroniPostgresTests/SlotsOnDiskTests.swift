@@ -1,13 +1,15 @@
 // Slots against settings that don't suit them, and PostgreSQL's own copies of slots against old ones (17 on).
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite(.fewAtATime) struct SlotsOnDiskTests {
     @Test func `a server starts with its slots whatever is configured by now`() async throws {

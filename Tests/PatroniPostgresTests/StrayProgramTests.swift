@@ -1,8 +1,8 @@
 // What an agent that was killed has left at work on the data directory.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Testing
 
 @testable import PatroniPostgres

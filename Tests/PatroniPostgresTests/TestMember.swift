@@ -2,13 +2,14 @@
 
 import Glibc
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 let testLogger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

@@ -1,9 +1,10 @@
 // A real PostgreSQL for tests: initdb once, a copy for each test, stopped and removed at the end.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import TestSupport
 import Testing

@@ -3,10 +3,10 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite struct CommandWordsTests {
     @Test(arguments: [

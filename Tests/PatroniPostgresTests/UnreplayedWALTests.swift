@@ -1,6 +1,6 @@
 // A replica that is restarted with WAL on disk that it has confirmed but not replayed.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import TestSupport
 import Testing

@@ -1,13 +1,14 @@
 // The files and processes of a major upgrade, without a database in the directories.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import SystemPackage
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniSupport
 
 @Suite struct UpgradeFilesTests {
     /// `data` holds version 15 and the staged directory version 17.

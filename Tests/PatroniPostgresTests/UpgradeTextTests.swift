@@ -1,6 +1,6 @@
 // What a major upgrade reads from PostgreSQL's tools, and how it compares timelines.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import SystemPackage
 import Testing

@@ -1,13 +1,14 @@
 // "Nothing was lost" requires that the WAL was read to its known end.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
 @testable import PatroniWAL
+@testable import PatroniWALRecovery
 
 @Suite(.fewAtATime) struct WALEndTests {
     private static let largeRecord = "SELECT pg_logical_emit_message(false, 'x', repeat('x', 100000))"

@@ -1,11 +1,12 @@
 // Does a write get through? Asked of real servers that look healthy and take none.
 
 import Glibc
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPlatform
 import TestSupport
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniPostgres
 
 @Suite("Write trial", .fewAtATime) struct WriteTrialTests {

@@ -1,6 +1,7 @@
 // Does a primary still get anything onto its disk?
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 @testable import PatroniPostgres

@@ -2,8 +2,10 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 @testable import PatroniSimulation
+@testable import PatroniSupport
 
 @Suite("Checks") struct ChecksTests {
     private func world(_ change: (inout HistoryPlan) -> Void = { _ in }) -> World {

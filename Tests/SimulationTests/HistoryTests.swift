@@ -1,6 +1,5 @@
 // Whole histories: the same seed tells the same story, and nothing forbidden happens in a few of them.
 
-import PatroniCore
 import PatroniPlatform
 import TestSupport
 import Testing

@@ -1,10 +1,11 @@
 // Incidents that random histories do not reach, because their clones are powered off with the original's leader lock.
 
-import PatroniCore
 import TestSupport
 import Testing
 
+@testable import PatroniHA
 @testable import PatroniSimulation
+@testable import PatroniSupport
 
 @Suite("Incidents", .fewAtATime) struct IncidentTests {
     private var cloneDuringFailsafe: HistoryPlan {

@@ -1,8 +1,8 @@
 // Whole clusters in which the primary is suspended, or a promotion outlives its agent.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -17,8 +17,8 @@ enum Allowed {
         "Any": [
             "Sources/PatroniHTTP/Client/Exchange.swift": "the signature of NIO's handler says so",
             "Sources/PatroniHTTP/Server/ServerConnection.swift": "the signature of NIO's handler says so",
-            "Sources/PatroniCore/Record/JSONEncoding.swift": "the signature of Encoder says so",
-            "Sources/PatroniCore/Record/JSONDecoding.swift": "the signature of Decoder says so",
+            "Sources/PatroniSupport/JSONEncoding.swift": "the signature of Encoder says so",
+            "Sources/PatroniSupport/JSONDecoding.swift": "the signature of Decoder says so",
         ],
     ]
 

@@ -1,6 +1,6 @@
 // What deploy/ asks of whoever applies it: no right that they lack, and nothing taken from a running cluster.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @Suite("Applying manifests") struct DeployRightsTests {

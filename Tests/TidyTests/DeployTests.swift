@@ -1,7 +1,7 @@
 // What deploy/ ships: accepted by Kubernetes, consistent in itself, and enough for the program.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @Suite("Manifests") struct DeployTests {

@@ -3,7 +3,8 @@
 import FoundationEssentials
 import Glibc
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 import Testing
 
 @Suite("Written documents") struct DocumentsTests {
@@ -23,7 +24,7 @@ import Testing
 
     @Test func `the printed rules are the rules`() throws {
         try Self.compare(
-            "docs/rules.md", from: "<!-- rules: written by make docs from PatroniCore/Decision -->",
+            "docs/rules.md", from: "<!-- rules: written by make docs from PatroniHA -->",
             to: "<!-- end of rules -->", with: Self.rules)
     }
 

@@ -1,6 +1,6 @@
 // Is an object one that Kubernetes would accept? Checked against its own description, without a cluster.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 /// The definitions that scripts/kubernetes-schema has cut out of Kubernetes' OpenAPI description.

@@ -1,7 +1,7 @@
 // The manifests of deploy/ as objects: plain ones, a chart's rendered ones, and templates with their parameters filled in.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 import Testing
 
 /// Objects that are applied together.

@@ -3,7 +3,7 @@
 import FoundationEssentials
 import Glibc
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @Suite("Manual") struct ManualTests {
@@ -50,7 +50,7 @@ import Testing
 
         static let all = [
             Place(
-                what: "tag", page: "docs/configuration.md", file: "Sources/PatroniCore/Cluster/Tags.swift",
+                what: "tag", page: "docs/configuration.md", file: "Sources/PatroniClusterModel/Cluster/Tags.swift",
                 pattern: #"(?:flag|priority)\("(\w+)"\)"#),
             Place(
                 what: "route", page: "docs/rest-api.md", file: "Sources/PatroniAPI/Routes.swift",
@@ -62,7 +62,7 @@ import Testing
                 what: "metric", page: "docs/rest-api.md", file: "Sources/PatroniAPI/Status/Metrics.swift",
                 pattern: #""patroni_(\w+)""#),
             Place(
-                what: "obstacle", page: "docs/why.md", file: "Sources/PatroniCore/Decision/Obstacle.swift",
+                what: "obstacle", page: "docs/why.md", file: "Sources/PatroniHA/Election/Obstacle.swift",
                 pattern: #"case \.\w+: "([a-z_]+)""#),
             Place(
                 what: "alert", page: "docs/why.md", file: "examples/prometheus/rules.yml", pattern: #"alert: (\w+)"#),

@@ -6,19 +6,24 @@ import Testing
     /// From the ground up; a module depends only on modules of lower layers.
     static let layers: [[String]] = [
         ["CPlatform", "CFencer", "CSimulation", "CLibpq", "CYAML", "CSQLite"],
-        ["PatroniCore"],
-        ["PatroniPlatform", "PatroniWAL"],
+        ["PatroniSupport"],
+        ["PatroniClusterModel"],
+        ["PatroniHA", "PatroniPlatform", "PatroniWAL"],
+        ["PatroniDiagnostics", "PatroniWALRecovery"],
         ["PatroniConfiguration"],
         ["PatroniPorts"],
         // The loop and the simulator know nothing of HTTP and of libpq.
-        ["PatroniLoop", "PatroniKeys", "PatroniPostgres"],
+        ["PatroniLoop", "PatroniDCSCore", "PatroniPostgres"],
         ["PatroniHTTP", "PatroniSimulation"],
         ["PatroniDCS", "PatroniAPI", "PatroniMembers"],
-        ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniMachines"],
+        ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning"],
         ["patroni", "patronictl", "patroni_simulator"],
     ]
 
-    /// Harmless in every module but the core.
+    /// The modules without I/O, clock or library. They import only each other.
+    static let pure: Set = ["PatroniSupport", "PatroniClusterModel", "PatroniHA", "PatroniDiagnostics"]
+
+    /// The libraries that every module is allowed to import, except the pure ones.
     static let everywhere: Set = ["Glibc", "Synchronization", "FoundationEssentials", "Logging", "SystemPackage"]
 
     /// The libraries that have one home each, or few.
@@ -29,7 +34,9 @@ import Testing
         "CYAML": ["PatroniConfiguration"],
         "CSQLite": ["PatroniDCS"],
         "Subprocess": ["PatroniPostgres", "PatroniAgent", "PatroniControl"],
-        "ArgumentParser": ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniMachines", "PatroniSimulation"],
+        "ArgumentParser": [
+            "PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning", "PatroniSimulation",
+        ],
         "Dispatch": ["PatroniPlatform"],
         "NIOCore": ["PatroniHTTP"], "NIOPosix": ["PatroniHTTP"], "NIOHTTP1": ["PatroniHTTP"],
         "NIOSSL": ["PatroniHTTP"], "NIOTLS": ["PatroniHTTP"], "NIOFoundationEssentialsCompat": ["PatroniHTTP"],
@@ -62,14 +69,14 @@ import Testing
         }
     }
 
-    @Test func `the core imports nothing`() {
-        for found in Self.imports(of: SourceTree.sources) where found.file.module == "PatroniCore" {
-            Issue.record("\(found): the core has no I/O, no clock and no library")
+    @Test func `the pure modules import only each other`() {
+        for found in Self.imports(of: SourceTree.sources) where Self.pure.contains(found.file.module) {
+            #expect(Self.pure.contains(found.module), "\(found): a pure module has no I/O, no clock and no library")
         }
     }
 
     @Test func `imports point down and every library stays in its home`() {
-        for found in Self.imports(of: SourceTree.sources) where found.file.module != "PatroniCore" {
+        for found in Self.imports(of: SourceTree.sources) {
             let own = Self.layer[found.file.module]
             #expect(own != nil, "\(found.file): the module \(found.file.module) has no layer in ModulesTests")
             if let homes = Self.homes[found.module] {

@@ -4,7 +4,7 @@ import FoundationEssentials
 
 /// One text file of the project.
 struct SourceFile: Sendable, CustomStringConvertible {
-    /// Relative to the project's folder: `Sources/PatroniCore/Values/LSN.swift`.
+    /// Relative to the project's folder: `Sources/PatroniClusterModel/Cluster/LSN.swift`.
     let path: String
     let text: String
 

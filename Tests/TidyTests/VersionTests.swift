@@ -1,6 +1,6 @@
 // The version of Patroni that this program stands in for is written in one place; what can't read it there must agree.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @Suite("Versions") struct VersionTests {

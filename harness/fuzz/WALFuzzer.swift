@@ -1,10 +1,11 @@
-// A libFuzzer target for the WAL reader and decoder. scripts/fuzz-wal compiles it as part of the PatroniWAL module.
+// A libFuzzer target for the WAL reader and decoder. scripts/fuzz-wal compiles it into one module with both.
 //
 // The first byte of an input selects its format. Pages exercise the reader. Records skip the checksum, which would otherwise
 // reject almost every mutation before it reaches the decoder.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 private enum InputFormat: UInt8 { case pages, records }
 

@@ -1,9 +1,10 @@
 // Access to requests that change something: allowlist, client certificate, password, in this order. Reading is free.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 /// The checks that the settings of `restapi` ask for.
 struct AccessControl: Sendable {

@@ -1,7 +1,7 @@
 // When Patroni considers two configurations equal, so that `PUT /config` writes only changes.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 extension JSONObject {
     /// The same keys, and values that Python would write alike: `"101"` equals `101` (API-133, API-135).

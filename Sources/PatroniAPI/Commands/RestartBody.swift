@@ -1,8 +1,10 @@
 // The body of a restart request, read and checked.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniHTTP
+import PatroniSupport
 
 /// The body of `POST /restart` after its checks (API-162 to API-166).
 struct RestartBody: Sendable, Hashable {

@@ -1,10 +1,12 @@
 // Moves leadership on request: reads the request, checks whether it is possible, writes the failover key, waits.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// A checked body of `POST /switchover` or `POST /failover` (API-136 to API-146).
 struct SwitchoverRequest: Sendable, Hashable {

@@ -1,9 +1,11 @@
 // `GET /dashboard`: the page, and the events that keep it up to date.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Events are made once for all viewers, and only while there are any. dashboard.html explains the fields.
 actor Dashboard {

@@ -1,8 +1,10 @@
 // Asks the other members on behalf of the dashboard.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct DashboardPeers {
     let backend: any APIBackend

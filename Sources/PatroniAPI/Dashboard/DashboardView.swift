@@ -1,8 +1,10 @@
 // The cluster's state at one moment, in the dashboard's fields.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPorts
+import PatroniSupport
 
 struct DashboardView {
     let snapshot: StatusSnapshot

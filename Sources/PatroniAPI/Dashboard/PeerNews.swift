@@ -1,6 +1,8 @@
 // The other members' answers while the dashboard has viewers.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
 
 struct PeerNews {
     private(set) var answers: [MemberName: MemberAnswer] = [:]

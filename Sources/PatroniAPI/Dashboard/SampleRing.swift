@@ -1,7 +1,8 @@
 // The last hour in samples, for the dashboard's plots.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
+import PatroniSupport
 
 struct SampleRing {
     static let interval: Duration = .seconds(10)

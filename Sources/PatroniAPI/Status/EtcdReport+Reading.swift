@@ -1,7 +1,9 @@
 // Reads what the service patroni-care of this machine has seen of etcd.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
+import PatroniSupport
 
 extension EtcdReport {
     /// Nil where `patroni init` or `join` has set up no etcd.

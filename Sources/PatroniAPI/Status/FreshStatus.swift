@@ -1,9 +1,11 @@
 // This member's present status: what the loop has published, combined with PostgreSQL's answer, which is asked for at
 // most a few times a second however many clients there are.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// Clients that ask at the same time share one question to PostgreSQL, and there is never a second one beside it: a

@@ -1,9 +1,10 @@
 // Health checks: from a snapshot, the time and a path to 200 or 503. Load balancers rely on the status alone.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 
 /// The rules of all health checks, without I/O.
 struct HealthCheck: Sendable {

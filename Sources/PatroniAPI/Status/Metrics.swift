@@ -1,7 +1,10 @@
 // `GET /metrics`: a snapshot as Prometheus text, with Patroni's names, order and descriptions.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 enum Metrics {
     /// `writes`: whether writes get through; nil unless this member is a primary.

@@ -1,7 +1,10 @@
 // Causes that outlast a single HA loop cycle. The agent's retries would otherwise hide them.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 extension WhyPage {
     /// The agent's memory at the start of the last recorded cycle.

@@ -1,7 +1,10 @@
 // `GET /why`: this member's last changes, with their reasons. Patroni has no such page.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 /// The last changes as a page for programs and one for people.
 struct WhyPage: Sendable {

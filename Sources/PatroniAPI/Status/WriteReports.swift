@@ -1,8 +1,9 @@
 // Whether writes succeed: tried at most every few seconds, however many clients ask.
 
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// A trial costs a connection, and a write a few bytes of WAL, which an idle cluster would otherwise not archive. So each kind
 /// of trial is cached on its own: `.looking` never triggers a write.

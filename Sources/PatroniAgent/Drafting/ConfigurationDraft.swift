@@ -2,8 +2,8 @@
 
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 struct ConfigurationDraft {
     static let gap = "#FIXME"

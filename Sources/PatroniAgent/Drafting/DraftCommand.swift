@@ -1,10 +1,10 @@
 // `patroni --generate-sample-config` and `--generate-config`: finds out what it can about this machine, and writes it down.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 struct DraftCommand {
     enum Source {

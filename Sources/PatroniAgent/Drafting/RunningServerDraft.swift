@@ -1,9 +1,9 @@
 // The configuration of a server that runs already, so that it can become the first member of a cluster (CFG-312 to CFG-317).
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 extension ConfigurationDraft {
     /// These settings hold for one member: they name files and programs of its machine.

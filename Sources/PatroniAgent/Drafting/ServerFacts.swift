@@ -1,8 +1,8 @@
 // What a running PostgreSQL server tells about itself, as far as a configuration needs it (CFG-310, CFG-311).
 
-import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 /// Why there is no configuration.
 struct DraftFailure: Error, Sendable, CustomStringConvertible {

@@ -1,12 +1,14 @@
 // Delivers notices: to a URL, to a program. The loop never waits for either.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
+import PatroniSupport
 import Synchronization
 
 final class NoticeSender: Notifier {

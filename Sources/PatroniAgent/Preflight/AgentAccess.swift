@@ -1,10 +1,11 @@
 // Whether `postgresql.pg_hba` admits the agent's own connection to PostgreSQL.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 /// Evaluates the configured rules before PostgreSQL has loaded them. An agent keeps its open connection after a reload, so a
 /// lockout would otherwise remain unnoticed until the next restart.

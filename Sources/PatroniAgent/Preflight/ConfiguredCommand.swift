@@ -1,9 +1,10 @@
 // The preflight check that every command in the configuration can be executed.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 /// A command line in the configuration. Only its first word is checked, and nothing is run.
 struct ConfiguredCommand: Sendable {

@@ -1,6 +1,6 @@
 // What one check found, and how all of them are shown.
 
-import PatroniCore
+import PatroniSupport
 
 /// The answer of one check.
 struct Finding: Sendable, Equatable {

@@ -1,10 +1,11 @@
 // Checks that the agent can connect to PostgreSQL, and that the data directory and the node are still the member's.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 extension Preflight {
     /// Checks the configured rules, and connects if PostgreSQL is running. Nil if neither gives a result.

@@ -1,10 +1,11 @@
 // Checks files that exist and may still be unusable: control data, certificates; and a configuration directory that is missing.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 extension Preflight {
     /// Every start of PostgreSQL reads the control data. Nil when there is no data directory yet.

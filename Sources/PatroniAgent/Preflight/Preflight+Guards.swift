@@ -1,7 +1,6 @@
 // Checks what would end a primary if the agent hangs: the fencer, a watchdog device, or nothing.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
 

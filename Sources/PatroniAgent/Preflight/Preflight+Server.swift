@@ -1,9 +1,10 @@
 // Checks what the member needs on this machine: user, programs, data directory, volume, ports.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 extension Preflight {
     // MARK: user and programs

@@ -1,12 +1,15 @@
 // Checks the store: whether and how fast it answers, its clock, and what this member may do there.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
+import PatroniSupport
 
 extension Preflight {
     /// Enough reads for a slow one to stand out, few enough not to burden the store.

@@ -3,9 +3,10 @@
 import Logging
 import PatroniAPI
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 /// Reads only, and changes nothing: no file, no key, no object.
 struct Preflight: Sendable {

@@ -3,8 +3,8 @@
 import ArgumentParser
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Exit status 0: nothing is in the way; 1: something is.
 struct PreflightCommand: AsyncParsableCommand {

@@ -1,7 +1,8 @@
 // The identity of this agent process.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 extension AgentInstance {
     /// The host name is part of the origin because containers share the boot ID of their host.

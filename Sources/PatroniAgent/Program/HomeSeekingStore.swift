@@ -1,12 +1,14 @@
 // A store that keeps silent about a cluster that seems empty until it is certain that the cluster does not live elsewhere.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
+import PatroniSupport
 
 /// As long as it is in question where the cluster's keys are, the agent sees a store that does not answer. So nothing is created,
 /// promoted or led, and standbys go on serving reads.

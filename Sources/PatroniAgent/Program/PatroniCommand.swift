@@ -3,8 +3,8 @@
 import ArgumentParser
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// `patroni [options] [configfile]` (CFG-001, CFG-289 to CFG-297).
 package struct PatroniCommand: AsyncParsableCommand {

@@ -2,8 +2,8 @@
 
 import Logging
 import PatroniAPI
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
 import PatroniHTTP
 import PatroniLoop
@@ -11,6 +11,7 @@ import PatroniMembers
 import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
+import PatroniSupport
 
 /// Puts the parts together, in the order in which they depend on each other (HA-001, HA-011).
 struct PatroniProgram: Sendable {

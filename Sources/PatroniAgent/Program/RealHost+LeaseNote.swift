@@ -1,7 +1,9 @@
 // Keeps the lease for this member's next agent in a small file in the data directory.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 extension RealHost {

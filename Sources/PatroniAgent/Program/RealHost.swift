@@ -2,13 +2,15 @@
 
 import Logging
 import PatroniAPI
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
+import PatroniHA
 import PatroniHTTP
 import PatroniMembers
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// The real files; a simulator has its own host.
 struct RealHost: AgentHost {

@@ -1,8 +1,11 @@
 // `patroni replay FILE`: prints a flight record, and checks whether this version's rules decide the same.
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 /// Exit status 0: all decisions are the same; 1: one is not; 2: something can't be read.
 struct ReplayCommand: ParsableCommand {

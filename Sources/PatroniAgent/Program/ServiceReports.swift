@@ -1,9 +1,9 @@
 // Reports the agent's state to the service manager: systemd's `Type=notify` (TOOL-071, TOOL-072, CFG-284).
 
-import PatroniCore
 import PatroniLoop
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// Reports each phase, asks for more time during a start or a stop, and shows that the loop turns.

@@ -2,9 +2,10 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// Writes changes to a bounded file beside the data, off the loop.

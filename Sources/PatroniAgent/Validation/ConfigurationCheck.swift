@@ -1,9 +1,10 @@
 // `patroni --validate-config`: checks on this machine what the configuration alone doesn't tell (CFG-300 to CFG-302).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 /// Changes nothing: it connects to ports, looks at files and runs `postgres --version`.
 struct ConfigurationCheck: Sendable {

@@ -1,9 +1,10 @@
 // Whether the member of a configuration runs on this machine already.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 enum OwnMember {
     /// Its REST API answers with the configuration's own cluster and name.

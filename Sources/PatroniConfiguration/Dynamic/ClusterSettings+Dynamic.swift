@@ -1,6 +1,7 @@
 // The dynamic configuration, checked and corrected (CFG-203 to CFG-233).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// The settings in the store's `config` key, with warnings about corrected values.
 package struct DynamicSettings: Sendable, Hashable {

@@ -1,7 +1,8 @@
 // PostgreSQL's parameters that must be equal on all members and are therefore only taken from the store (CFG-234 to
 // CFG-248).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// One such parameter.
 package struct ControlledParameter: Sendable {

@@ -1,6 +1,7 @@
 // Checks a new dynamic configuration before it is written, because afterwards every member uses it.
 
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 
 extension DynamicSettings {
     /// Why `values` may not replace `old`; empty when they may. Problems that `old` has too don't count: otherwise they could

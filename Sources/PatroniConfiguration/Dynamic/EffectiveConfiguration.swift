@@ -1,6 +1,7 @@
 // The settings in force: built-in defaults < dynamic < file < environment (CFG-013).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// The local and the dynamic configuration, merged, checked and typed.
 package struct EffectiveConfiguration: Sendable, Equatable {

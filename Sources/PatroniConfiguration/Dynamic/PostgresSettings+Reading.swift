@@ -1,6 +1,7 @@
 // The local `postgresql` section laid over the dynamic one (CFG-016 to CFG-023).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import SystemPackage
 
 extension PostgresSettings {

@@ -1,6 +1,7 @@
 // `config explain`: which of the written values are refused or corrected, and why.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension SettingExplanation {
     /// What is wrong with the values of one of Patroni's settings; a sentence each.

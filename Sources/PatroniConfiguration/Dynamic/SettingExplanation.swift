@@ -1,6 +1,7 @@
 // Where a setting's value comes from, and which other places set it. Pure: the agent passes in all sources.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// All places that may set a value, at one member.
 package struct SettingSources: Sendable {

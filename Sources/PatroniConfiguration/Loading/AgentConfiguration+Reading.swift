@@ -1,7 +1,8 @@
 // Reads the configuration's tree into the types that the agent uses.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 extension AgentConfiguration {
     /// Checks the whole `tree`, then reads it; `dynamic` is the store's `config` key, of which the `postgresql` section

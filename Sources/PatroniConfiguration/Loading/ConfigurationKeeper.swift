@@ -1,7 +1,8 @@
 // What is in force: the local file laid over what the cluster has agreed on.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// Holds both halves of the configuration and what they make together.
 package struct ConfigurationKeeper: Sendable {

@@ -1,8 +1,9 @@
 // Reads the local configuration: a file or a folder of files, PATRONI_CONFIGURATION, and the environment.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// The local configuration as written: one tree, not yet checked.
 package struct LocalConfiguration: Sendable, Equatable {

@@ -1,6 +1,7 @@
 // The part of a configuration that patronictl needs: the cluster, the store, and the login to members.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// The configuration of `patronictl` (CFG-035). Only a store is required.
 package struct ControlConfiguration: Sendable, Equatable {

@@ -1,6 +1,6 @@
 // What copying leaves in texts: invisible characters from web pages, and typographic quotes from word processors.
 
-import PatroniCore
+import PatroniSupport
 
 /// Such a character counts as a part of the name or value, and most are not seen on a screen.
 enum CopiedText {

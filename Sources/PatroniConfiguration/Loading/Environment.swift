@@ -1,6 +1,7 @@
 // PATRONI_* variables as a configuration tree.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// The settings that environment variables hold.
 struct EnvironmentReader {

@@ -1,6 +1,6 @@
 // Allowed values with which a member can't do its work. They are named at the start, because later only a refusal or a silence shows.
 
-import PatroniCore
+import PatroniSupport
 
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
 package enum Hindrances {

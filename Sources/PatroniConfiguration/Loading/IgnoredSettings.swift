@@ -1,6 +1,7 @@
 // Settings without an effect: each is reported once, so that operators don't rely on it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
 package enum IgnoredSettings {

@@ -1,6 +1,6 @@
 // Old forms of the configuration file that Patroni still reads (CFG-029 to CFG-031).
 
-import PatroniCore
+import PatroniSupport
 
 enum LegacyForms {
     /// The same configuration in the present form.

@@ -1,6 +1,6 @@
 // Merges one configuration into another (CFG-010), the same way for files, the environment and PATCH /config.
 
-import PatroniCore
+import PatroniSupport
 
 extension JSONObject {
     /// Merges `patch` into this object: tables are merged, null removes, any other value replaces. Returns whether

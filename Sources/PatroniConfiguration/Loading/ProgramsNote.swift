@@ -1,7 +1,7 @@
 // After a major upgrade: where PostgreSQL's programs are, while the configuration still names those of the old version.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// `DATA_DIR.bin_dir`, two lines of YAML beside the data directory. The member's own file often belongs to root or to another
 /// tool, so the upgrade leaves it alone. As soon as an operator changes `bin_dir` there, that counts.

@@ -1,6 +1,6 @@
 // Readable configurations that would leave the member unprotected: the agent neither starts with one nor reloads it.
 
-import PatroniCore
+import PatroniSupport
 
 /// Each of these looks like protection, or like a restore, and would silently have no effect.
 enum Refusals {

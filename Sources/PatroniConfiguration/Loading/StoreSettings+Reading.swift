@@ -1,6 +1,7 @@
 // The store that a configuration names, and how to reach it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension StoreSettings {
     /// Whether `tree` has a DCS section, valid or not.

@@ -1,6 +1,7 @@
 // Typed values from a checked tree; defaults come from the schema.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Reads settings by path. The tree has been checked against the schema, so a value that can't be converted is a
 /// programming error and reads as missing.

@@ -1,6 +1,6 @@
 // The JSON Schema of patroni.yml for editors: names, values and a line of help, generated from the settings' schema.
 
-import PatroniCore
+import PatroniSupport
 
 package enum EditorSchema {
     /// The path where the package installs it.

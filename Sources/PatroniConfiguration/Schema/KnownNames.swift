@@ -1,6 +1,6 @@
 // The names that are allowed in each section, and the one that a misspelt name probably means.
 
-import PatroniCore
+import PatroniSupport
 
 /// The names in a configuration's sections. A section that is not listed has free names, as PostgreSQL's parameters,
 /// tags and slots do.

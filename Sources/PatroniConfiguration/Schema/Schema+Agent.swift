@@ -1,6 +1,6 @@
 // Settings of the program itself: identity, log, REST API, patronictl.
 
-import PatroniCore
+import PatroniSupport
 
 extension Schema {
     static let logLevels = ["DEBUG", "INFO", "WARN", "WARNING", "ERROR", "FATAL", "CRITICAL"]

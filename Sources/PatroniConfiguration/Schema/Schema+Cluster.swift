@@ -1,6 +1,6 @@
 // Settings of the stores, and the dynamic settings that the whole cluster shares.
 
-import PatroniCore
+import PatroniSupport
 
 extension Schema {
     static let stores: [Setting] =

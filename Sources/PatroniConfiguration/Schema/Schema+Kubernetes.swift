@@ -1,6 +1,6 @@
 // Settings of Kubernetes as the store.
 
-import PatroniCore
+import PatroniSupport
 
 extension Schema {
     private static func setting(

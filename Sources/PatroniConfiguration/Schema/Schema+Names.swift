@@ -1,6 +1,6 @@
 // Valid names that are not settings of this program: old forms, and settings that only Patroni has.
 
-import PatroniCore
+import PatroniClusterModel
 
 extension Schema {
     /// Settings that Patroni supports and this version does not yet, neither in the file nor in the store.

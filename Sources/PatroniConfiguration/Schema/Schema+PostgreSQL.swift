@@ -1,6 +1,6 @@
 // Settings of the local PostgreSQL and of a new cluster.
 
-import PatroniCore
+import PatroniSupport
 
 extension Schema {
     static let programs = [

@@ -1,6 +1,6 @@
 // All settings in one list, and the lookups on it.
 
-import PatroniCore
+import PatroniSupport
 
 /// The one schema of settings.
 package enum Schema {

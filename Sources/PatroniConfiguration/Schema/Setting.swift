@@ -1,6 +1,7 @@
 // One setting's declaration: the parser, the checks, the environment and the documentation are derived from it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// One setting, declared once in ``Schema``.
 package struct Setting: Sendable {

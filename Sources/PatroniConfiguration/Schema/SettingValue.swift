@@ -1,6 +1,6 @@
 // Converts a file's values to the wanted types, as leniently as Patroni does (CFG-036 to CFG-044).
 
-import PatroniCore
+import PatroniSupport
 
 extension JSON {
     var isScalar: Bool {

@@ -1,6 +1,7 @@
 // The checks of `patroni --validate-config` on one value. The agent itself is more lenient: it accepts '5' for 5.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 enum Check: Sendable {
     case string

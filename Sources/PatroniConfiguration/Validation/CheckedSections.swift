@@ -1,8 +1,6 @@
 // The settings that `patroni --validate-config` checks, and the required ones: as in Patroni 4.1.5 (CFG-298). A value's check
 // follows from its kind in the schema; the exceptions are in `SpecialChecks`.
 
-import PatroniCore
-
 /// A table in the configuration file. Names that are not listed are not checked (CFG-299).
 struct CheckedSection: Sendable {
     var path: String

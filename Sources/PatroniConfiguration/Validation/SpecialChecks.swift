@@ -1,6 +1,7 @@
 // Checks that don't follow from a setting's kind: addresses, programs, data, and settings that only Patroni checks.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Checks by path, for one configuration: the check of one value may depend on others.
 struct SpecialChecks {

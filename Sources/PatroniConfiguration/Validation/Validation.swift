@@ -1,6 +1,6 @@
 // `patroni --validate-config`: the problems of a configuration file, in Patroni's words (CFG-295 to CFG-305).
 
-import PatroniCore
+import PatroniSupport
 
 /// A value and what is wrong with it. Tools split the line at its blanks.
 package struct Complaint: Sendable, Hashable, CustomStringConvertible {

@@ -1,7 +1,7 @@
 // Reads YAML 1.1 as PyYAML's safe loader does, into JSON values with the order of keys kept.
 
 import CYAML
-import PatroniCore
+import PatroniSupport
 
 /// Why a text is not usable YAML, and where.
 package struct YAMLError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,6 +1,6 @@
 // Builds one value from libyaml's events: anchors, aliases, merge keys, tags, and the limits on all of them.
 
-import PatroniCore
+import PatroniSupport
 
 /// Builds one document.
 struct Composer {

@@ -1,6 +1,6 @@
 // Plain YAML 1.1 words: on and off are booleans, 0644 is octal, 1:30 is ninety (CFG-033, CFG-532).
 
-import PatroniCore
+import PatroniSupport
 
 enum YAMLScalar {
     /// The value of an unquoted word; a text when it has no other meaning. Dates stay texts.

@@ -1,6 +1,6 @@
 // Writes YAML as PyYAML's safe_dump does, byte for byte, because operators compare and edit it.
 
-import PatroniCore
+import PatroniSupport
 
 extension YAML {
     package enum Style: Sendable {

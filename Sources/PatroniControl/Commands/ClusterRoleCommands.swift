@@ -2,9 +2,10 @@
 // (CTL-072 to CTL-075).
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct DemoteClusterCommand: ControlCommand {
     static let configuration = CommandConfiguration(

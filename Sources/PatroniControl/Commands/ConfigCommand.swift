@@ -2,9 +2,10 @@
 // command.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 
 struct ConfigCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

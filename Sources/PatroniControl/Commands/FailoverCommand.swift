@@ -2,10 +2,11 @@
 
 import ArgumentParser
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPorts
+import PatroniSupport
 
 struct FailoverCommand: ControlCommand {
     static let configuration = CommandConfiguration(commandName: "failover", abstract: "Failover to a replica")

@@ -1,6 +1,7 @@
 // Before maintenance mode ends without the leader's help: is the former primary accounted for?
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
 

@@ -2,8 +2,8 @@
 // can do.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
 import PatroniPlatform
 

@@ -2,10 +2,11 @@
 
 import ArgumentParser
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension ControlSession {
     /// Prints one line about an answer; returns whether the request succeeded.

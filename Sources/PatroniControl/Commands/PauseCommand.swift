@@ -2,9 +2,10 @@
 
 import ArgumentParser
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct PauseCommand: ControlCommand {
     static let configuration = CommandConfiguration(commandName: "pause", abstract: "Disable auto failover")

@@ -1,10 +1,11 @@
 // Commands that only read: `history`, `dsn`, `show-config`, `version`.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct HistoryCommand: ControlCommand {
     static let configuration = CommandConfiguration(

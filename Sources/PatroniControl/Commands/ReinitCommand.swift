@@ -1,9 +1,11 @@
 // `reinit`: deletes a replica's data and copies them anew; with `--wait` until that is done, or has failed.
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct ReinitCommand: ControlCommand {
     static let configuration = CommandConfiguration(commandName: "reinit", abstract: "Reinitialize cluster member")

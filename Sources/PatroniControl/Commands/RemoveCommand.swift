@@ -1,7 +1,7 @@
 // `remove`: everything the store knows about a cluster (CTL-033).
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
 
 struct RemoveCommand: ControlCommand {

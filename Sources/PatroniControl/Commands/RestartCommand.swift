@@ -1,9 +1,10 @@
 // `restart`: PostgreSQL on some members, now or later (CTL-035 to CTL-041).
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct RestartCommand: ControlCommand {
     static let configuration = CommandConfiguration(commandName: "restart", abstract: "Restart cluster member")

@@ -1,10 +1,12 @@
 // `why`: the last change of leader, or of one member, from the members' flight records. Patroni has no such command.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct WhyCommand: ControlCommand {
     static let configuration = CommandConfiguration(

@@ -1,8 +1,10 @@
 // One drill, from the first row of its client to the last.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct Drill {
     let kind: DrillKind

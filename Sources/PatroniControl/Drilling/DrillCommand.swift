@@ -1,8 +1,10 @@
 // `drill`: makes the leader fail, or switches over, and reports what it has cost. Patroni has no such command.
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
+import PatroniSupport
 
 enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case failover, switchover

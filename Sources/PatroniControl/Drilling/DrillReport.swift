@@ -1,6 +1,8 @@
 // What a drill measured, beside what `what-if` had forecast.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
 
 struct DrillReport: Sendable {
     var scope: String

@@ -1,7 +1,7 @@
 // The client of a drill: writes row after row through the current primary, and knows which rows were acknowledged.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 final class DrillWriter: Sendable {

@@ -1,7 +1,7 @@
 // `edit-config`: what the options do to the dynamic configuration (CTL-106 to CTL-109).
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 enum ConfigurationEdit {
     /// Sets `path.to.key=value` for each pair; null removes a key, and tables that become empty disappear.

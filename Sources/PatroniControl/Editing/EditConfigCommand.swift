@@ -2,9 +2,10 @@
 
 import ArgumentParser
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 
 struct EditConfigCommand: ControlCommand {
     static let configuration = CommandConfiguration(commandName: "edit-config", abstract: "Edit cluster configuration")

@@ -1,9 +1,10 @@
 // `edit-config --confirm 5m`: a change that the agents undo by themselves unless the operator confirms it.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 
 /// `5m`, `90s`, `1h`, or seconds.
 struct TimeToConfirm: ExpressibleByArgument, Sendable, Hashable {

@@ -1,6 +1,6 @@
 // The difference of two texts, as `diff -u` shows it (CTL-114).
 
-import PatroniCore
+import PatroniSupport
 
 /// Finds the longest run of lines that both texts have, then looks left and right of it, as Python's difflib does.
 struct UnifiedDiff {

@@ -1,6 +1,7 @@
 // The cluster as it is now: the store and every member are asked.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts

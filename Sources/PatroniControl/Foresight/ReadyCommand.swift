@@ -1,8 +1,10 @@
 // `ready`: may any one member be lost? For CI and alerts: 0 yes, 1 no, 3 unknown. Patroni has no such command.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniSupport
 
 /// `--allow-downtime`, `--allow-loss`.
 struct AllowanceOptions: ParsableArguments {

@@ -1,8 +1,10 @@
 // `what-if apply FILE`: which settings would change, what would happen at once, and what the next failure would cost with
 // them.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniSupport
 
 struct SettingsPreview {
     struct Change: Equatable {

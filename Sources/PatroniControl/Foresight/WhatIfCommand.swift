@@ -1,8 +1,10 @@
 // `what-if`: forecasts an event by the members' own rules, for the cluster as it is now. Patroni has no such command.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniSupport
 
 struct WhatIfCommand: ControlCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,7 @@
 // Parses what an operator types behind `what-if`.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 
 struct WhatIfWords: Equatable {
     enum Question: Equatable {

@@ -1,8 +1,10 @@
 // Streams the lost transactions of all members to the output of `lost show`.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
+import PatroniWALRecovery
 
 /// Holds at most one network read and one statement in memory.
 struct LossExport {

@@ -1,10 +1,12 @@
 // `lost`: transactions that a change of leader has cost, from the members that had them. Patroni has no such command.
 
 import ArgumentParser
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
+import PatroniWALRecovery
 
 struct LostCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

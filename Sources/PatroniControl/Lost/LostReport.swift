@@ -1,7 +1,8 @@
 // Combines the members' records of lost transactions, and finds what they leave unknown.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// The members' answers, combined into one report.
 struct LostReport {

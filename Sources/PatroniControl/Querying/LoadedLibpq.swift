@@ -1,7 +1,7 @@
 // libpq, loaded only when `query` needs it: linked in, it and its dependencies would slow every start of patronictl.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 /// One connection to one server, used by one thread.
 struct LoadedLibpq {

@@ -2,9 +2,10 @@
 
 import ArgumentParser
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 struct QueryCommand: ControlCommand {
     static let configuration = CommandConfiguration(

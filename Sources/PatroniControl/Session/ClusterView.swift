@@ -1,7 +1,8 @@
 // What a command sees of a cluster, or of a Citus cluster with several groups.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// The cluster, or the group of a Citus cluster, whose keys a store reads and writes.
 struct ClusterPlace: Hashable {

@@ -1,7 +1,7 @@
 // What commands share for output and logins.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 extension ControlSession {
     /// A text for people, or one document for programs.

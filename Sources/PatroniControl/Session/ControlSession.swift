@@ -1,13 +1,14 @@
 // What every command works with: the operator, the store, the members.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniDCS
 import PatroniHTTP
 import PatroniMembers
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// One run of patronictl.

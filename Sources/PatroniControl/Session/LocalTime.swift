@@ -1,8 +1,8 @@
 // Times in the operator's time zone.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 enum LocalTime {
 

@@ -1,6 +1,6 @@
 // `--dcs-url`: the store named on the command line (CTL-006 to CTL-008).
 
-import PatroniCore
+import PatroniSupport
 
 enum StoreAddress {
     private static let ports: [(scheme: String, port: Int)] = [

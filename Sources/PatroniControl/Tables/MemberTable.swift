@@ -1,7 +1,8 @@
 // The members of a cluster as `list` and `topology` show them (CTL-077 to CTL-093).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// A pure function from what the store says to what is printed.
 struct MemberTable {

@@ -2,7 +2,7 @@
 
 import ArgumentParser
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// `--format`.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument, Sendable {

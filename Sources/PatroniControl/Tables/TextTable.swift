@@ -1,6 +1,6 @@
 // A table drawn with plus signs and dashes, its title in the upper border.
 
-import PatroniCore
+import PatroniSupport
 
 /// Columns, rows and their alignment.
 struct TextTable {

@@ -1,6 +1,8 @@
 // The cluster's last events, with reasons from the members' flight records.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
 
 struct ClusterEvent: Hashable {
     var at: WallTime

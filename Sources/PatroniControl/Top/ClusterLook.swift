@@ -1,10 +1,12 @@
 // Looks at the cluster again and again: at the store, and then at every member.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct ClusterLook {
     private let session: ControlSession

@@ -1,6 +1,6 @@
 // Lines of text with the meaning of each part, and the escape sequences that show them on a terminal.
 
-import PatroniCore
+import PatroniSupport
 
 /// What a piece of text means, not which colour it has.
 enum Ink: Sendable, Hashable {

@@ -2,8 +2,9 @@
 
 import ArgumentParser
 import Logging
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 struct LiveTop {

@@ -1,6 +1,7 @@
 // The columns of `top`'s members, and which of them a narrow screen does without.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 
 struct MemberColumn {
     enum Kind: CaseIterable { case name, role, state, lag, timeline, guards }

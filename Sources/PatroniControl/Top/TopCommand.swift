@@ -3,8 +3,8 @@
 import ArgumentParser
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 struct TopCommand: ControlCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 // The state of `top`'s screen, and what a key does to it. Pure: the live part only carries out the returned order.
 
-import PatroniCore
+import PatroniDiagnostics
 
 enum TopKey: Sendable, Hashable {
     case character(Character)

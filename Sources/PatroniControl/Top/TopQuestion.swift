@@ -1,6 +1,7 @@
 // What can be done from `top`: each choice explains its effect first, and then runs a patronictl command.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 
 struct TopQuestion: Sendable, Hashable {
     struct Choice: Sendable, Hashable {

@@ -1,6 +1,8 @@
 // Draws `top`: a pure function from the cluster's state, the time and a size to lines.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
 
 struct TopScreen {
     let model: TopModel

@@ -1,9 +1,10 @@
 // What stands against a major upgrade, and what an operator ought to know before, from all members.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct UpgradeCheck {
     let version: Int

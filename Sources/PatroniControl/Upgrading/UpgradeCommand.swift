@@ -1,7 +1,7 @@
 // `upgrade`: brings the cluster to a new major version of PostgreSQL. Patroni has no such command.
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 

@@ -1,8 +1,10 @@
 // Reads and writes the plan of a major upgrade in the DCS, and reports its progress.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct UpgradeWatch {
     let store: any ConfigurationStore

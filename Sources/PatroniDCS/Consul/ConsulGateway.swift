@@ -1,10 +1,11 @@
 // Calls to Consul's agent, repeated until the deadline where that may help.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 /// Consul's answer to a call.
 struct ConsulAnswer: Sendable {

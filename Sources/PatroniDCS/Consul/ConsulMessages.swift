@@ -1,8 +1,9 @@
 // Consul's JSON: keys as it shows them, and transactions (DCS-114).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
+import PatroniSupport
 
 /// One key. Its session is the one that holds its lock.
 struct ConsulKey: Sendable, Hashable {

@@ -2,9 +2,9 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 extension StoreProbe {
     /// Whether Consul's agent leaves its cluster when it is stopped. The sessions made through it end at once then, and

@@ -1,12 +1,13 @@
 // Consul as a KeyServer: sessions, transactions, and reads that wait for news (DCS-111 to DCS-125).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// The keys that Patroni has in Consul, under the same locks.

@@ -1,11 +1,12 @@
 // The service by which clients find this member in Consul's DNS and catalogue (DCS-126 to DCS-128).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// Keeps the service in line with the member's key. No turn waits for it; a failed registration is tried again.

@@ -2,10 +2,11 @@
 
 import CSQLite
 import Logging
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension EmbeddedBackend {
     /// The connection, opened anew when there is none or its file was replaced.

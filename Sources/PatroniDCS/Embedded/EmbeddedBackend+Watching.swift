@@ -1,9 +1,9 @@
 // How the embedded store notices other processes' writes and expired sessions: it checks a counter and the clock.
 
-import PatroniCore
-import PatroniKeys
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension EmbeddedBackend {
     /// How long a change may stay unnoticed. A check costs a few microseconds.

@@ -2,10 +2,11 @@
 
 import Glibc
 import Logging
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Keys and sessions in a file. All blocking work runs on this actor's own thread.
 actor EmbeddedBackend: KeyBackend {

@@ -2,8 +2,9 @@
 
 import CSQLite
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// An open store file with its tables.
 struct EmbeddedFile {

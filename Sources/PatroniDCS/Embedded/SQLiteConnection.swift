@@ -2,7 +2,8 @@
 
 import CSQLite
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// An error that SQLite reported.
 struct SQLiteError: Error, Sendable {

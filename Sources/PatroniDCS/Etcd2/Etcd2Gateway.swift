@@ -1,10 +1,11 @@
 // Calls to etcd's first API, v2, on whichever server answers (DCS-062 to DCS-064, DCS-072 to DCS-081).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct Etcd2Answer: Sendable {
     var json: JSON

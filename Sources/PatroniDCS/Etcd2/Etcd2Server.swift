@@ -1,12 +1,13 @@
 // etcd's first API as a KeyServer (DCS-062 to DCS-072). Patroni's section `etcd` means it.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// In this API every key has a ttl of its own, and there are no leases for several keys. So a session exists in this process

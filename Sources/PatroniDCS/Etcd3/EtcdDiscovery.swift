@@ -1,10 +1,11 @@
 // Finds etcd's servers by the SRV records of a domain (DCS-078).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct EtcdDiscovery: Sendable {
     typealias Finder = @Sendable (String) -> [ServiceRecord]

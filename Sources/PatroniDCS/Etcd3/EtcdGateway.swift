@@ -1,11 +1,12 @@
 // Calls to an etcd cluster by its v3 API: logs in, finds the right path, and notices a server that is cut off.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct EtcdAnswer: Sendable {
     var json: JSON

@@ -1,8 +1,9 @@
 // Which etcd servers there are, and which one is asked first: the same for both of etcd's APIs.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// The list of base addresses and the one that works.
 struct EtcdHosts: Sendable {

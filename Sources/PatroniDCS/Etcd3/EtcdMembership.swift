@@ -1,7 +1,7 @@
 // The identity of the etcd member that `patroni init` or `patroni join` runs on this node.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// A node belongs to its cluster for as long as etcd lists this member. etcd never reuses a member ID, so a replacement with
 /// the same name and address is a different member.

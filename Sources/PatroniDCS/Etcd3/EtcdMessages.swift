@@ -1,8 +1,9 @@
 // etcd's JSON gateway: what requests look like and how answers are read (DCS-088 to DCS-094).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
+import PatroniSupport
 
 /// The bodies of requests. Keys and values are base64.
 enum EtcdRequest {

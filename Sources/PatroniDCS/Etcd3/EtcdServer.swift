@@ -1,10 +1,11 @@
 // etcd's v3 API as a KeyServer: which call answers which question (DCS-088 to DCS-093).
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPorts
+import PatroniSupport
 
 /// The servers of an etcd cluster, through their JSON gateway.
 struct EtcdServer: KeyServer {

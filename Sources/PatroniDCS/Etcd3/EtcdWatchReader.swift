@@ -1,7 +1,7 @@
 // From the bytes of a watch's endless answer to messages: one JSON document on every line (DCS-093).
 
-import PatroniCore
-import PatroniKeys
+import PatroniDCSCore
+import PatroniSupport
 
 /// One message of the stream.
 enum EtcdWatchMessage: Sendable {

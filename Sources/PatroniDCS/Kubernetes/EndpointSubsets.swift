@@ -1,7 +1,8 @@
 // Where the leader's Service points: the subsets of its Endpoints (DCS-166), or EndpointSlices beside a Lease. Pure.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// The leader as an endpoint.
 struct EndpointSubsets: Sendable {

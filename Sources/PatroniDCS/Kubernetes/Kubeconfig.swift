@@ -1,9 +1,10 @@
 // Kubeconfig files: which cluster, which user (DCS-169).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 enum Kubeconfig {
     /// Where the files are: `KUBECONFIG` may name several, with colons between them.

@@ -1,7 +1,7 @@
 // The API server's address and this member's credentials: from inside a pod, or from a kubeconfig (DCS-169).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 

@@ -1,7 +1,8 @@
 // What the API server's answers mean (DCS-158, DCS-171, DCS-172). Pure.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
+import PatroniSupport
 
 /// The refusals that mean something to the store, by their HTTP status.
 enum KubernetesRefusal: Int, Sendable {

@@ -1,6 +1,6 @@
 // The local copy of one kind of object, fed by lists, watches and our own writes (DCS-160). Pure.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// Objects of one resource. The newer resource version wins, in whatever order they arrive.
 struct KubernetesCache: Sendable {

@@ -1,10 +1,11 @@
 // Calls to the API server: finds one that answers, logs in, and repeats what may be repeated until the deadline.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 /// A request to the API.
 struct KubernetesCall: Sendable {

@@ -1,7 +1,8 @@
 // What a cluster's objects are called and how they are labelled (DCS-145 to DCS-148). Pure.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// Where an object is.
 struct KubernetesPlace: Sendable, Hashable {

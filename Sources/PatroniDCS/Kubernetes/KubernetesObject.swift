@@ -1,6 +1,8 @@
 // One object as the API server shows it, reduced to the fields that are used here.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// A pod, ConfigMap, Endpoints or Lease.
 struct KubernetesObject: Sendable, Hashable {

@@ -1,10 +1,11 @@
 // What an operator does in Kubernetes beside the cluster's own objects: `patronictl kubernetes`.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 /// The API with an operator's rights.
 package actor KubernetesOperator {

@@ -1,6 +1,6 @@
 // The kinds of object that the store uses, and their paths in the API (DCS-158).
 
-import PatroniCore
+import PatroniSupport
 
 /// A resource of the API.
 enum KubernetesResource: String, Sendable, Hashable {

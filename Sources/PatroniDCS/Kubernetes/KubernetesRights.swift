@@ -1,8 +1,9 @@
 // Which rights the store needs, which of them are missing, and the objects that grant those (DCS-177 to DCS-180).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
+import PatroniSupport
 
 /// One verb on one kind of object.
 package struct KubernetesRight: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // Which API servers there are and which one is used: the current one for as long as it works (DCS-170, DCS-173). Pure.
 
-import PatroniCore
+import PatroniSupport
 
 /// The Service's address and, when it is bypassed, the servers behind it.
 struct KubernetesServers: Sendable, Hashable {

@@ -1,8 +1,9 @@
 // The groups of a Citus cluster in Kubernetes: a label on each object names its group.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// For a store that belongs to no group: its selector finds the objects of all of them.
 extension KubernetesStore: GroupStore {

@@ -1,10 +1,11 @@
 // The lock (DCS-162 to DCS-166): a record in the leader object, swapped by resource version, valid for its ttl.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension KubernetesStore {
     /// Another member may have led since we did, and the EndpointSlices may lead to it, so they are written again.

@@ -1,11 +1,12 @@
 // Members are pods: the status that a member publishes, and the labels that Services select by (DCS-153 to DCS-157).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension KubernetesStore {
     /// Written only when something changed (DCS-157), or while Kubernetes has given this pod up: then the others take silence

@@ -1,10 +1,11 @@
 // Reading: from the watched copies when they are provably fresh, from the server otherwise (DCS-168).
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension KubernetesStore {
     func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {

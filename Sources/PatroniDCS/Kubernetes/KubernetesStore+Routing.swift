@@ -1,12 +1,13 @@
 // Beside a Lease: EndpointSlices that lead the cluster's Service to the leader, one for each family of addresses.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// An EndpointSlice of ours, as it is to be written. Pure.
 struct LeaderSlice: Sendable {

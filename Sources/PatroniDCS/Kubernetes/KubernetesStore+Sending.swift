@@ -1,9 +1,11 @@
 // Sending one write: PATCH or POST, on condition of the version that was seen. An outcome that can't be found out is reported
 // as unknown.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDCSCore
+import PatroniHA
 import PatroniHTTP
-import PatroniKeys
+import PatroniSupport
 
 /// What is to be written into one object.
 struct KubernetesWrite: Sendable {

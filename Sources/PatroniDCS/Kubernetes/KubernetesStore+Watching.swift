@@ -1,11 +1,12 @@
 // The streams: one for every kind of object, resumed where it broke off, started anew when history was lost (DCS-168).
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// One watch.
 struct KubernetesStream: Sendable {

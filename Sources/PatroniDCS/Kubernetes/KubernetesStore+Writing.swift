@@ -1,11 +1,12 @@
 // Writing the cluster's keys: annotations of the objects that hold everything but the lock.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension KubernetesStore {
     // MARK: the plain objects

@@ -1,12 +1,13 @@
 // The store in Kubernetes: one cluster's objects as one member sees them.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Annotations of ConfigMaps or Endpoints and of pods, read from copies that watches keep fresh.
 actor KubernetesStore: ConfigurationStore {

@@ -1,8 +1,9 @@
 // From the objects to the keys that every store has, so that one reader understands them all (DCS-149 to DCS-153). Pure.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPorts
+import PatroniSupport
 
 /// The cluster's objects at one moment.
 struct KubernetesView: Sendable {

@@ -1,7 +1,6 @@
 // Changing the values of the role label without a gap: which Services to change, and when it is safe. Pure.
 
 import PatroniConfiguration
-import PatroniCore
 
 /// A Service with its selector.
 package struct SelectingService: Sendable, Hashable {

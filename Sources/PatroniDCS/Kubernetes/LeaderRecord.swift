@@ -1,6 +1,6 @@
 // The lock as it is stored in the leader object, and for how long it is valid (DCS-149, DCS-162). Pure values.
 
-import PatroniCore
+import PatroniSupport
 
 /// The lock's annotations, as they are written. Every renewal changes `renewTime`.
 struct LeaderRecord: Sendable, Hashable {

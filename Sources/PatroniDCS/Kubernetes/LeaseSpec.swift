@@ -1,6 +1,6 @@
 // The lock in a Lease's own fields, translated from and to the annotations that the other kinds of lock have.
 
-import PatroniCore
+import PatroniSupport
 
 /// `coordination.k8s.io/v1` LeaseSpec.
 struct LeaseSpec: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // Pods that Kubernetes itself has given up: their objects outlive their agents, as a key with a session does not. Pure.
 
-import PatroniCore
+import PatroniSupport
 
 /// Why a pod may not be alive.
 enum PodDoubt: Sendable, Hashable {

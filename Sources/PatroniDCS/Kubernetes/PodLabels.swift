@@ -1,7 +1,8 @@
 // Which labels a member's pod should have (DCS-154 to DCS-156). Pure.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// The rule by which pods are labelled.
 struct PodLabels: Sendable {

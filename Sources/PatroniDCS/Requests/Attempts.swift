@@ -1,8 +1,9 @@
 // One request to a store's servers, repeated until one of them answers or the time is over. Pure: it says what to do next,
 // and StoreGateway does it.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
+import PatroniSupport
 
 /// Rounds in which every server is asked once, with growing waits in between (DCS-055).
 struct Attempts<Server: Sendable>: Sendable {

@@ -1,7 +1,7 @@
 // What becomes of a request to a store's servers, in the words that all stores share: it was answered, it was not carried
 // out, or its outcome is unknown.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniHTTP
 
 /// The server's decision: it has carried out the request, or says which condition did not hold.

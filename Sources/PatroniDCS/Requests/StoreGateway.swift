@@ -1,8 +1,9 @@
 // The one loop that asks a store's servers: every request to etcd, Consul, ZooKeeper and Kubernetes is repeated here.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// What asks the servers of one store.
 protocol StoreGateway: Actor {

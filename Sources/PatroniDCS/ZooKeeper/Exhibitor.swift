@@ -1,10 +1,11 @@
 // Finds ZooKeeper's servers by asking Exhibitor from time to time (DCS-143).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 actor Exhibitor {
     private let settings: ExhibitorSettings

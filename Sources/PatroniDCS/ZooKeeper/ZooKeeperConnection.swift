@@ -1,9 +1,10 @@
 // One connection to one server, with its session. Answers come in the order of the requests.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 /// A session by which the servers know us; another connection can continue it.
 struct ZooKeeperSession: Sendable, Hashable {

@@ -1,12 +1,13 @@
 // The server in use, and the session that outlives every connection.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDCSCore
 import PatroniHTTP
-import PatroniKeys
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// All requests share the connection that has the session. So it is not the loop that chooses the server, but ``open(by:)``,
 /// by `position`.

@@ -1,9 +1,10 @@
 // Requests and answers as bytes: matches them, and ends the wait at the deadline.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// One connection. A request without an answer in time ends it: a late answer would be taken for the next request's.

@@ -1,7 +1,5 @@
 // How ZooKeeper encodes values: numbers with the highest byte first, texts and lists behind their length.
 
-import PatroniCore
-
 struct RecordWriter {
     private(set) var bytes: [UInt8] = []
 

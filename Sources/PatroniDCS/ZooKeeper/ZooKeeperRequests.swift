@@ -1,7 +1,6 @@
 // ZooKeeper's requests, and its answers.
 
 import PatroniConfiguration
-import PatroniCore
 
 enum ZooKeeperRequest: Sendable {
     /// `watch`: this connection is told of the next change, once.

@@ -1,7 +1,8 @@
 // Writing: reads the nodes concerned, then sends one transaction that succeeds only if they are unchanged.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
+import PatroniSupport
 
 /// Nodes as they were at one look.
 private struct NodesSeen: Sendable {

@@ -1,10 +1,11 @@
 // ZooKeeper as a KeyServer: the nodes that Patroni has there (DCS-129 to DCS-142).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
-import PatroniKeys
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 final class ZooKeeperServer: KeyServer {
     let kind = "zookeeper"

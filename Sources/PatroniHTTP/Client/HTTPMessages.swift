@@ -1,6 +1,6 @@
 // The client's messages: requests, answers and failures.
 
-import PatroniCore
+import PatroniSupport
 
 /// One HTTP request.
 package struct HTTPRequest: Sendable {

@@ -3,8 +3,8 @@
 import Logging
 import NIOCore
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// Sends requests over kept connections, HTTP/1.1 only, redirects not followed. Certificates that are renewed in their

@@ -2,9 +2,10 @@
 
 import NIOCore
 import NIOSSL
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// Opens such connections. Certificates that were renewed in their files are used from the next connection on.

@@ -3,9 +3,10 @@
 import NIOCore
 import NIOPosix
 import NIOSSL
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 enum TLSWords {
     /// Part of the library's text, and its meaning.

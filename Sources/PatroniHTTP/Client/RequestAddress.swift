@@ -1,6 +1,7 @@
 // Where a request goes: the server, and what its first line asks for.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Requests to the same server can share a connection.
 struct Origin: Hashable, Sendable {

@@ -1,8 +1,8 @@
 // The open connections: how many there may be, and how long each may stay in one state.
 
 import NIOCore
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// Tells a connection that it has stayed in one state for too long.

@@ -6,9 +6,10 @@ import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// HTTP/1.1 with kept connections (Patroni's own server speaks HTTP/1.0; clients see the difference only in speed).
 /// Calls are to be made one after another.

@@ -5,8 +5,8 @@ import Logging
 import NIOCore
 import NIOHTTP1
 import NIOSSL
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Lives on the event loop, like every channel handler. Requests that arrive before the last one is answered wait in
 /// `pending`; while an answer is being made nothing more is read, so the wait is bounded by one read buffer.

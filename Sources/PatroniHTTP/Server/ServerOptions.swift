@@ -1,7 +1,7 @@
 // The server's options: where to listen, limits for clients, and the handler that answers.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 
 /// Answers requests. Both functions are called for every method and path.
 package protocol RequestHandler: Sendable {

@@ -1,6 +1,6 @@
 // What the server answers, and exactly which bytes that is.
 
-import PatroniCore
+import PatroniSupport
 import Synchronization
 
 /// An answer in one of the three shapes that Patroni's clients know.

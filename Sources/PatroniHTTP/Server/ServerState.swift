@@ -2,7 +2,6 @@
 
 import Logging
 import NIOCore
-import PatroniCore
 import PatroniPlatform
 import Synchronization
 

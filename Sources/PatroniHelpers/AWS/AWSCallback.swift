@@ -1,7 +1,6 @@
 // `patroni_aws`: a callback that writes a member's role into the tags of its EC2 instance and volumes.
 
 import Logging
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres

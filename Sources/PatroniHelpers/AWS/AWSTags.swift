@@ -1,9 +1,9 @@
 // Writes tags with Amazon's own command line, which supports all ways to log in.
 
 import Logging
-import PatroniCore
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 struct AWSTags: Sendable {
     let instance: InstanceIdentity

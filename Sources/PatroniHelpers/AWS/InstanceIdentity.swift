@@ -1,9 +1,9 @@
 // The EC2 instance this machine is, from Amazon's metadata service.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 struct InstanceIdentity: Equatable {
     var id: String

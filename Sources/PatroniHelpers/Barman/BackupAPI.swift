@@ -1,9 +1,9 @@
 // The client of pg-backup-api: it starts an operation, gets its identifier, and asks for its progress.
 
 import Logging
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
+import PatroniSupport
 
 /// Barman's HTTP interface.
 struct BackupAPI: Sendable {

@@ -4,7 +4,6 @@ import ArgumentParser
 import Glibc
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniHTTP
 import PatroniPlatform
 

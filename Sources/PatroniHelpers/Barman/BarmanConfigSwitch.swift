@@ -2,7 +2,7 @@
 
 import ArgumentParser
 import Logging
-import PatroniCore
+import PatroniSupport
 
 /// The options and statuses are Patroni's (TOOL-040 to TOOL-043).
 struct BarmanConfigSwitch: HelperCommand {

@@ -2,7 +2,7 @@
 
 import ArgumentParser
 import Logging
-import PatroniCore
+import PatroniSupport
 
 /// The options and statuses are Patroni's (TOOL-037 to TOOL-039).
 struct BarmanRecover: HelperCommand {

@@ -1,6 +1,6 @@
 // WAL-E's latest backup, and whether restoring it is worthwhile.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// The backup that `wal-e backup-list --detail LATEST` shows.
 struct WALEBackup: Equatable {

@@ -2,9 +2,10 @@
 
 import Glibc
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPostgres
+import PatroniSupport
 
 struct WALERestore {
     /// The statuses that Patroni knows (TOOL-029, TOOL-080).

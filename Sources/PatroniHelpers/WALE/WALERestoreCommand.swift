@@ -2,8 +2,9 @@
 
 import ArgumentParser
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// The options are Patroni's (TOOL-015 to TOOL-024). Its numeric switches also accept other spellings of yes and no.
 struct WALERestoreCommand: HelperCommand {

@@ -1,10 +1,12 @@
 // Keeps the lease beside the data for this member's next agent, in case the store is away when that agent starts.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Nil when the next agent could not go on. Where standbys take over from a silent leader the lease alone proves nothing.

@@ -1,6 +1,6 @@
 // What this agent has written beside the data for this member's next agent.
 
-import PatroniCore
+import PatroniHA
 
 struct DataNotes: Sendable {
     /// The lease's note on the disk; another one is only written when it differs.

@@ -1,9 +1,11 @@
 // Groups of a Citus cluster tell each other when a primary changes (HA-331 to HA-338).
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// What the agent knows of a Citus cluster's other groups.
 struct CitusContact: Sendable {

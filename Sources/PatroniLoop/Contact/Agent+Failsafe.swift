@@ -1,10 +1,12 @@
 // Failsafe mode in the agent: asks the other members, answers them, and remembers its promises.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Asks all members whether this primary may go on without the store. The lease that follows counts from before the first

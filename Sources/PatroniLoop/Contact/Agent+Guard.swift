@@ -1,9 +1,12 @@
 // What the agent tells the fencer and the watchdog about the lease, and what it learns from the fencer.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Passes every change of the lease on at once: to the running task, which may be about to promote, and to the fencer, which

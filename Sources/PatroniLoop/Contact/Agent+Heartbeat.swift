@@ -1,9 +1,12 @@
 // Heartbeats between leader and standbys, beside the turns: a silent store or server can hold those up for long.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     var knownCluster: Cluster? { cluster ?? storeSight.lastClusterWithLeader }

@@ -1,10 +1,12 @@
 // Sealed failover on a standby: it stops following a silent leader for good, and takes over from it.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// A seal from before this agent's start still binds this member.

@@ -1,9 +1,11 @@
 // The key `successors`: where commits don't wait, the leader lists the standbys that may take over from it.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// The list as it ought to be: the members that may lead and answer the heartbeats. A standby that falls silent leaves the list

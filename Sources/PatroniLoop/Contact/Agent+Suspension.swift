@@ -1,9 +1,11 @@
 // Keeps a suspended primary suspended, and never leaves one behind.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// A suspended server is not hung. If this cycle's status query overlapped a suspension, the hang timer is set to start

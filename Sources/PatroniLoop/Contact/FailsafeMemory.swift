@@ -1,6 +1,8 @@
 // What the agent remembers about failsafe mode. ``Failsafe`` in the core decides by it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 struct FailsafeMemory: Sendable {
     var map = FailsafeMap()

@@ -1,6 +1,7 @@
 // The members that do not accept the leader's heartbeats.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Reports a member only after its heartbeats have failed for as long as a promise lasts. Single failures are normal after a
 /// change of leader.

@@ -1,7 +1,9 @@
 // Whether leader and standbys hear each other, as one agent knows it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 struct LeaderContact: Sendable {
     /// As the leader: until when writes are safe.

@@ -1,6 +1,7 @@
 // The suspension of PostgreSQL while another member might be the leader.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 struct WriteHold: Sendable {
     /// Since when PostgreSQL has to be suspended.

@@ -1,9 +1,11 @@
 // The continuous check that no other agent uses this member's name.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// How long `GET /why` reports another agent after it was last seen.

@@ -1,9 +1,11 @@
-// The agent's part after the DCS has gone back in time. `RestoredDCS` in PatroniCore decides when each step is taken.
+// The agent's part after the DCS has gone back in time. `RestoredDCS` in PatroniHA decides when each step is taken.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// What any later read of the DCS must include.

@@ -1,9 +1,11 @@
 // Demotes a primary. PostgreSQL stops writing before the leader key is released.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     func demote(_ demotion: Demotion) async throws(JobFailure) {

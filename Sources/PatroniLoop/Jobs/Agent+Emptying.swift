@@ -1,7 +1,9 @@
 // Deletes a member's data for a new copy, but never the last usable data.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// A server that does not stop in time is killed (HA-412).

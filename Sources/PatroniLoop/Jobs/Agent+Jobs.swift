@@ -1,10 +1,13 @@
 // Long tasks: one at a time, beside the turns, each ending in an outcome for the rules.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Starts a job; the rules make sure that none is running, so that never two of them touch PostgreSQL (HA-386). Returns where

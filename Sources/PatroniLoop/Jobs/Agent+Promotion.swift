@@ -1,9 +1,12 @@
 // Promotes this member: `Promotion` in the core says what comes next, this file does it.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Drives the core's ``Promotion`` to its end.

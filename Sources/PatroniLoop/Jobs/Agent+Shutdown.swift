@@ -1,9 +1,12 @@
 // PostgreSQL stops and the leadership is handed over: at the end of the agent, and on an operator's request.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// The agent was told to end (HA-012 to HA-015), or may not go on. In maintenance mode everything stays as it is.

@@ -1,7 +1,8 @@
 // The long job that runs beside the turns, and the short work beside them.
 
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 /// One job at a time. The rules learn of its end at the beginning of a turn, so an ended job stays until then.
 struct JobRunner: Sendable {

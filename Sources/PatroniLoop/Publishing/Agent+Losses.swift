@@ -1,8 +1,11 @@
 // Tells what this member had committed alone, as soon as that is known.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// A loss that an earlier agent has found causes no notification; the REST API still tells it.

@@ -1,10 +1,12 @@
 // Tells the operator what to do when all members wait for data that no member has.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Checks now and then, as long as this member has no data.

@@ -1,9 +1,12 @@
 // The leader notifies people of what has happened to the cluster.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// At the end of a turn. All members watch, so that a new leader doesn't repeat what the old one has reported.

@@ -1,10 +1,12 @@
 // What others are told at the end of a turn: the member key, the leader's report, the health checks (HA-022, HA-036).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// What follows when the rules have settled, in this order. Returns how soon to look again.

@@ -1,9 +1,12 @@
 // Records what changed, for `patronictl why`, and what keeps each member from leading while there is no leader.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Records a turn that has ended, if it changed something.

@@ -1,9 +1,11 @@
 // The snapshot that health checks read, taken after every change to it.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// Health checks never ask the agent; they read the last snapshot.

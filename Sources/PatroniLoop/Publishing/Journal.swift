@@ -1,6 +1,9 @@
 // What the agent tells people: its log's line of a turn, the flight record, notices.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniSupport
 
 struct Journal: Sendable {
     /// The last changes, for `patronictl why`.

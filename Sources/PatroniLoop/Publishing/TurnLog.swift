@@ -1,6 +1,6 @@
 // Which turns the agent's log mentions: Patroni's line every loop_wait, whatever has started turns in between.
 
-import PatroniCore
+import PatroniSupport
 
 /// Remembers the last line.
 struct TurnLog: Sendable {

@@ -1,9 +1,12 @@
 // A failover drill: this primary disappears as if its machine had died, until another member leads.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// If no standby takes over within this time after the lease, this member comes back: a drill must not become an outage.

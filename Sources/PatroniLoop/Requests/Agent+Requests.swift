@@ -1,9 +1,12 @@
 // Operators' requests that come over the REST API: restart and reinitialize, now or later.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     static let tooLate = "patroni is shutting down"

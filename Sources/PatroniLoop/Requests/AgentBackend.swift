@@ -1,9 +1,12 @@
 // The agent as the REST API sees it.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Forwards requests to the agent, and answers without it what it can.
 package struct AgentBackend: APIBackend {

@@ -1,7 +1,8 @@
 // What operators and signals have asked of this agent, and not got yet.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 
 /// Requests are handled between turns, as a turn works with what it saw at its beginning.
 struct OperatorRequests: Sendable {

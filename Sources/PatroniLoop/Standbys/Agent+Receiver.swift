@@ -1,8 +1,10 @@
 // A standby that receives no WAL: its receiver is reminded for a while, then the upstream is asked why.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     private var isUpstreamThere: Bool {

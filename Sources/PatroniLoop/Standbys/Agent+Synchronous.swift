@@ -1,10 +1,12 @@
 // Synchronous replication in the agent: takes the steps that the core decides, and asks to be released before a stop.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// What the agent remembers of the standbys that commits wait for.
 struct SynchronousStandbys: Sendable {

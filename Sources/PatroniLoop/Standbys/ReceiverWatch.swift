@@ -1,6 +1,7 @@
 // What becomes of a standby's WAL receiver, over several looks at the server.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// A receiver that starts and fails looks for a moment like one that streams, so streaming has to be seen to last.
 struct ReceiverWatch: Sendable {

@@ -1,10 +1,12 @@
-// Carries out the short actions of a turn. `LeaderLease` in PatroniCore does the lease arithmetic.
+// Carries out the short actions of a turn. `LeaderLease` in PatroniHA does the lease arithmetic.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     func perform(_ action: Action, because reason: Reason) async -> Learned {

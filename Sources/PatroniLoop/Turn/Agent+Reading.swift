@@ -1,8 +1,10 @@
 // How fresh a turn's view of the store has to be: a quiet turn takes the watched copy, a turn that may change the leader asks the
 // store's servers.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     func readStore(by deadline: Moment) async throws(StoreFailure) -> Cluster {

@@ -1,10 +1,13 @@
 // One turn: look at everything at once, let the rules decide, do what they say, publish the outcome.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 enum TurnEnd: Sendable {
     case settled(again: Duration?)

@@ -1,8 +1,9 @@
 // This member's PostgreSQL, as the agent last saw it.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct ServerSight: Sendable {
     private(set) var look = ServerLook(directory: .empty, status: .stopped)

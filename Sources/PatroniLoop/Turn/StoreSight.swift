@@ -1,8 +1,10 @@
 // The cluster, as the store last showed it or as this member has changed it since.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct StoreSight: Sendable {
     /// Nil when the store did not answer in this turn.

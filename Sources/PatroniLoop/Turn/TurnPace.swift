@@ -1,6 +1,6 @@
 // The loop's guard against itself: an event that follows from every turn would make it spin.
 
-import PatroniCore
+import PatroniSupport
 
 /// Counts the turns that an event has started and that have changed nothing.
 struct TurnPace: Sendable {

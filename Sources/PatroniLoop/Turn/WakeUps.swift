@@ -1,7 +1,7 @@
 // Starts the next turn: an event at once, or the clock when nothing happens.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 /// Collects events between turns. Any number of them start one turn. One task waits at a time.

@@ -1,10 +1,12 @@
 // Brings the cluster to a new major version of PostgreSQL, by the plan in the store.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension Agent {
     /// pg_upgrade takes as long as the schema is large.

@@ -1,7 +1,7 @@
 // The port through which the agent creates and removes the data directory.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 
 /// Creates the data directory, either for a new cluster or as a replica.
 package protocol Bootstrapping: Sendable {

@@ -1,6 +1,7 @@
 // The port through which the agent preserves and reports transactions lost in a failover.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Preserves WAL that exists only on this member, and reports the transactions in it.
 package protocol LostWALKeeping: Sendable {

@@ -1,6 +1,7 @@
 // The port through which the agent upgrades PostgreSQL to a new major version.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// The steps of a major upgrade on one member. The old cluster stays usable until ``activateUpgradedCluster()``.
 package protocol MajorUpgrading: Sendable {

@@ -1,6 +1,8 @@
 // The port through which the agent starts, stops, promotes and suspends PostgreSQL.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// Controls the processes of the local server.
 package protocol PostmasterControl: Sendable {

@@ -1,6 +1,8 @@
 // The port through which the agent controls streaming replication on a replica.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// Controls which upstream the local replica streams from.
 package protocol ReplicationControl: Sendable {

@@ -1,6 +1,7 @@
 // The port through which the agent detects and repairs a diverged timeline.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 
 /// Compares the local WAL with an upstream's history, and rewinds the data directory.
 package protocol Rewinding: Sendable {

@@ -1,7 +1,8 @@
 // The port through which the agent configures PostgreSQL.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// Applies settings to the local server and explains their effective values.
 package protocol ServerConfiguring: Sendable {

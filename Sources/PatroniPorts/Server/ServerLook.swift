@@ -1,6 +1,7 @@
 // The state of the local PostgreSQL server in one HA cycle.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// The result of one observation of the server and its data directory.
 package struct ServerLook: Sendable {

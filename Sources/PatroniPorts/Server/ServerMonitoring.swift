@@ -1,6 +1,9 @@
 // The port through which the agent observes PostgreSQL.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniSupport
 
 /// Reports the state of the local server and its data directory.
 package protocol ServerMonitoring: Sendable {

@@ -1,7 +1,8 @@
 // The port through which the agent manages replication slots.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// Maintains the replication slots of the local server.
 package protocol SlotManaging: Sendable {

@@ -1,7 +1,8 @@
 // The port through which the agent controls synchronous replication.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 
 /// Reads and sets the synchronous standbys of the local server.
 package protocol SynchronousCommitControl: Sendable {

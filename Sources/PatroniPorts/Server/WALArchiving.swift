@@ -1,6 +1,6 @@
 // The port through which the agent archives WAL that PostgreSQL does not archive itself.
 
-import PatroniCore
+import PatroniSupport
 
 /// Completes the WAL archive when a primary cluster becomes a standby cluster.
 package protocol WALArchiving: Sendable {

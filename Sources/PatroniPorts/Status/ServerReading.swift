@@ -1,6 +1,7 @@
 // PostgreSQL's answer to the REST API, on a connection of its own, and how a snapshot takes it in.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// One answer of PostgreSQL, or its silence.
 package struct ServerReading: Sendable, Hashable {

@@ -1,6 +1,7 @@
 // What the status page says about PostgreSQL, worked out once from a snapshot; health checks, JSON and metrics share it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// The server's part of the status: SQL's answer, or what the agent believes when there is none.
 package struct ServerSummary: Sendable {

@@ -1,6 +1,8 @@
 // The status page (`GET /patroni` and the body of every health check): a snapshot as JSON, field by field in Patroni's order.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// The page's fields (API-066 to API-089).
 package enum StatusPage {

@@ -1,6 +1,6 @@
 // The identity by which members check that an address belongs to the member that they expect.
 
-import PatroniCore
+import PatroniClusterModel
 
 extension StatusSnapshot {
     /// During a major upgrade the members of one cluster have two system identifiers.

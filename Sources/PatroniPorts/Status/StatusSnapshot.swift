@@ -1,7 +1,9 @@
 // What this member knows about itself at one moment: the only source of health checks.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 import Synchronization
 
 /// An immutable picture, published by the agent after every look and every turn. It says when the next turn is due, so

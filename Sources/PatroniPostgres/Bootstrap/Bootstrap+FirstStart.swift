@@ -1,7 +1,6 @@
 // The first start after a bootstrap, and the files that are put right once the users are made (HA-061, HA-062).
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 
 extension Bootstrap {

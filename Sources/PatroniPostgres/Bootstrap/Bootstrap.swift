@@ -1,8 +1,9 @@
 // Making the first data directory of a cluster: initdb, or the operator's own method.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Why there is no new cluster.
 package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible {

@@ -1,8 +1,8 @@
 // The users every cluster needs, and the operator's script for all others (HA-051 to HA-053).
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Runs once in a cluster's life, on its first primary, before other members know of the cluster.
 struct BootstrapUsers: Sendable {

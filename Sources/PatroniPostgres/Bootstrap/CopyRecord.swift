@@ -1,8 +1,8 @@
 // Notes that a copy begins: pg_basebackup fills folders outside of the data directory first, and when it breaks nothing in the
 // data directory tells of them. Blocking.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// The file beside the data directory that says "a copy is under way", as long as one is.
 struct CopyRecord: Sendable, Hashable {

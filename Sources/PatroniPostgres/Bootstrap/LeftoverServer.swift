@@ -1,7 +1,8 @@
 // A PostgreSQL server that a bootstrap method or a replica creation method has left running.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// The server runs with the script's port, parameters and access rules, so it is shut down and then started by the agent.
 struct LeftoverServer: Sendable {

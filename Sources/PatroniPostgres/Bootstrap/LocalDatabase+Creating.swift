@@ -1,10 +1,12 @@
 // Creates the data directory: by initdb, as a copy, or rewound onto the leader's history.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {

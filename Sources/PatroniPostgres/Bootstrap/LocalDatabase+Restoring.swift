@@ -1,7 +1,6 @@
 // A restored data directory with a recovery target: the target is honoured, or PostgreSQL is not started.
 
 import Logging
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 

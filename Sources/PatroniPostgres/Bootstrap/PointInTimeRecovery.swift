@@ -1,8 +1,9 @@
 // Completes a point-in-time recovery without accepting connections.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Replays a restored data directory to its recovery target and leaves it shut down on a new timeline.
 ///

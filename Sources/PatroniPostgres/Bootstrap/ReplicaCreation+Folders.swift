@@ -3,8 +3,8 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 extension ReplicaCreation {
     /// Writes down that a copy begins, and which folders held nothing before. Returns what will stand in its way.

@@ -1,9 +1,10 @@
 // Filling an empty data directory from another member or from a backup (HA-067 to HA-073).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Why no replica was made.
 enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {

@@ -1,6 +1,6 @@
 // Names and texts inside statements that take no parameters.
 
-import PatroniCore
+import PatroniSupport
 
 enum SQLQuoting {
     static func identifier(_ name: String) -> String { name.doubleQuoted }

@@ -1,6 +1,7 @@
 // Decides what is done with `pg_dist_node` next, and for how long clients may be kept waiting. Pure: no clock, no SQL.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// One change at a time, as Citus locks the table for each.
 ///

@@ -1,6 +1,6 @@
 // From the rows that a group has to those that it ought to have. Pure.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// Citus sets the rules: no two rows have the same address; the primary's row is never removed; and rows come and go only
 /// while all primaries know the same, which is not so in a transaction that has moved a node.

@@ -1,6 +1,7 @@
 // `pg_dist_node`, the table in which Citus looks up where its nodes are, and the calls that change it (HA-334).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// A row. Its id and its role never change: nodes that change places change rows.
 struct CitusNodeRow: Sendable, Hashable {

@@ -1,8 +1,9 @@
 // Keeps `pg_dist_node` right while this server is the coordinator's primary (HA-331 to HA-338).
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// Does what ``CitusKeeper`` says, on a connection of its own.
 actor CitusNodes {

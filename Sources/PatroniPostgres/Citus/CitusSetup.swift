@@ -1,7 +1,8 @@
 // A new group gets its database and the extension in it (HA-330).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// Runs once in a group's life, on its first primary.
 struct CitusSetup: Sendable {

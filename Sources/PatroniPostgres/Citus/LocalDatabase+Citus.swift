@@ -1,8 +1,8 @@
 // The coordinator's list of nodes is a table in this member's PostgreSQL.
 
 import Logging
-import PatroniCore
 import PatroniPorts
+import PatroniSupport
 
 extension CitusNodes: CitusNodeTable {}
 

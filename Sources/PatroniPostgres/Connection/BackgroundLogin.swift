@@ -1,7 +1,7 @@
 // A login that continues after its caller's deadline, for connections that the agent keeps.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Logins can take longer than one HA loop cycle (DNS, LDAP, a locked catalog). If every cycle started a new attempt, none
 /// would finish, and the abandoned backends would use up `max_connections`. At most one attempt is in progress.

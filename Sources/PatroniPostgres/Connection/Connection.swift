@@ -3,8 +3,8 @@
 
 import CLibpq
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// A connection that is opened at once and closed when it breaks, times out or is let go.
 package actor SQLConnection {

@@ -1,7 +1,8 @@
 // Where the agent's own connections go: the local server, and other members' servers for replication commands.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// What a connection is for; shows in pg_stat_activity (HA-318).
 enum ConnectionPurpose: String, Sendable, Hashable {

@@ -1,7 +1,6 @@
 // The addresses behind a connection string, one attempt for each. libpq knows a deadline only where it waits itself: polled,
 // as it is here, it stays at a silent address and never asks those behind it.
 
-import PatroniCore
 import PatroniPlatform
 
 extension ConnectionString {

@@ -1,7 +1,5 @@
 // What can go wrong with SQL, as far as the rules distinguish it.
 
-import PatroniCore
-
 /// A query or connection that failed.
 package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     case cannotConnect(ConnectFailure, message: String)

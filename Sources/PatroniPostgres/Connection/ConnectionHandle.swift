@@ -2,7 +2,6 @@
 
 import CLibpq
 import Glibc
-import PatroniCore
 import PatroniPlatform
 
 /// Owns a `PGconn`; letting go of it closes the socket without a word to the server that could block.

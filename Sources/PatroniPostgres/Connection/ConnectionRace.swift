@@ -3,7 +3,7 @@
 
 import CLibpq
 import Glibc
-import PatroniCore
+import PatroniSupport
 
 /// Attempts under way. The connection's actor waits for their sockets.
 struct ConnectionRace {

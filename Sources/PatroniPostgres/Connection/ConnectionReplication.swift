@@ -1,7 +1,8 @@
 // Replication commands: a server's identity, and how its timelines came about.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// A server's answer to IDENTIFY_SYSTEM.
 struct SystemIdentity: Sendable, Hashable {

@@ -1,6 +1,7 @@
 // What a query returned, as text with a few typed readings.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// One row of a result.
 package struct SQLRow: Sendable, Hashable {

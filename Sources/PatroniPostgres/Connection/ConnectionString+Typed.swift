@@ -1,7 +1,6 @@
 // Connection strings as people type them for psql: with URLs, and with libpq's own words when something is wrong.
 
 import CLibpq
-import PatroniCore
 
 /// Why a text is no connection string.
 package struct ConnectionStringError: Error, Sendable, Hashable, CustomStringConvertible {

@@ -1,6 +1,6 @@
 // libpq's connection parameters and their text form, for the agent's own connections and for primary_conninfo.
 
-import PatroniCore
+import PatroniSupport
 
 /// Connection parameters by libpq's names.
 package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, ExpressibleByDictionaryLiteral {

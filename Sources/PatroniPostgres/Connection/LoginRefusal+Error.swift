@@ -1,6 +1,6 @@
 // Which failed logins are an answer of PostgreSQL.
 
-import PatroniCore
+import PatroniClusterModel
 
 extension LoginRefusal {
     /// Nil: PostgreSQL has not answered, or its answer is about the server itself.

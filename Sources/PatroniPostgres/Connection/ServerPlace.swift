@@ -1,8 +1,9 @@
 // Where a running server is reached. The settings may name another place already, which counts from the next start on.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// What only a start can change about how a server is reached, by its agent and by others (CFG-283).
 package struct ServerPlace: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // The session parameters that the agent's statements depend on, whatever the server, database or role configures.
 
-import PatroniCore
+import PatroniSupport
 
 /// Values for one session. They are applied with `SET` after connecting, because the valid names depend on the server
 /// version and because `SET LOCAL … TO DEFAULT` can then still reveal the configured values.

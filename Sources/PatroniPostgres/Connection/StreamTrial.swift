@@ -1,8 +1,9 @@
 // Asks the upstream for WAL as a WAL receiver does, to learn why the receiver gets none: its own message stands only in
 // the server's log, which may be anywhere.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// What a standby asks for next.
 struct StreamTrial: Sendable {

@@ -1,7 +1,7 @@
 // How this server and its tools reach another server: addresses and logins as libpq's keywords.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 
 /// Where another server listens: a member, or the remote of a standby cluster, which may have several addresses.
 package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {

@@ -1,7 +1,7 @@
 // A cluster that is registered with Debian's postgresql-common.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import SystemPackage
 
 /// A cluster is registered if `/etc/postgresql/VERSION/NAME/postgresql.conf` exists. Purging `postgresql-VERSION` then deletes

@@ -1,7 +1,7 @@
 // pg_hba.conf and pg_ident.conf: which clients may connect (CFG-258).
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// Texts of the access files.
 enum HostBasedAuthentication {

@@ -1,7 +1,7 @@
 // The server that all these files and tools are for: its settings, its version, and where its files are.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 
 /// This member's PostgreSQL as the configuration describes it. A plain value: make a new one after a reload.

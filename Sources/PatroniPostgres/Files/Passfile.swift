@@ -1,8 +1,8 @@
 // The file from which libpq takes the passwords of the tools and of the WAL receiver (CFG-262).
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Lines of a password file.
 enum Passfile {

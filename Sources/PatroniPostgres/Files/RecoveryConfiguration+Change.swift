@@ -1,7 +1,5 @@
 // Does a running standby already follow the right upstream, and if not, what does it take (HA-254 to HA-260)?
 
-import PatroniCore
-
 /// What has to be done so that a running server follows its upstream.
 enum RecoveryChange: Sendable, Hashable {
     case none

@@ -1,7 +1,8 @@
 // What a server is told about recovery: from which server to replicate, from where to restore.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// The recovery settings of one server, complete.
 struct RecoverySettings: Sendable, Hashable {

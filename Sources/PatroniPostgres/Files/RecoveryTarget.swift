@@ -1,7 +1,7 @@
 // The recovery target that a restore tool or an operator has left in a data directory.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Where a point-in-time recovery is to stop.
 struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {

@@ -1,7 +1,6 @@
 // Renders and writes everything the server reads at its start or at a reload.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 
 /// What the server's files should say.

@@ -2,8 +2,8 @@
 // Blocking: only ever called through offPool.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// A file that this program writes for the server.
 enum ConfigurationFile: String, Sendable, Hashable, CaseIterable {

@@ -1,7 +1,7 @@
 // Which settings this server ought to have: the operator's, the controlled ones, and what follows from the cluster.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 
 enum ServerParameters {
     /// The settings that go on the postmaster's command line, in Patroni's order (CFG-234 to CFG-248).

@@ -1,10 +1,12 @@
 // Which server the standby streams from.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     /// Settings that this agent has written and loaded are in force; only a server that was found running is asked (HA-254,

@@ -1,7 +1,8 @@
 // The WAL receiver of this standby: reminds it, and finds out why no WAL comes.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func wakeReceiver() async { try? postmaster?.nudge() }

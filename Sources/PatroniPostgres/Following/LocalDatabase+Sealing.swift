@@ -1,8 +1,9 @@
 // What sealed failover needs of PostgreSQL: to stop its processes, to end the WAL receiver, to check another member's server.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func suspend() async { await postmaster?.hold(time: time) }

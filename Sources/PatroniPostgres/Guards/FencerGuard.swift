@@ -2,9 +2,10 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// Starts another fencer when one is killed.

@@ -1,10 +1,11 @@
 // All guards of this member's lease, as one guard.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// The fencer ends PostgreSQL, the watchdog device resets the machine. Both get the same deadline.
 package struct LeaseGuards: LeaseGuard {

@@ -1,10 +1,11 @@
 // The watchdog device as a guard of the lease: fed on a thread of its own, as hardware may be slow.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// Resets the machine when neither the agent nor the fencer has stopped a primary in time.

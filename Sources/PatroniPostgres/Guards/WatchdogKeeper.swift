@@ -2,8 +2,8 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// The device in its present state. Every call may take a while.
 struct WatchdogKeeper {

@@ -1,8 +1,9 @@
 // What the watchdog device is wanted for, and the arithmetic of its timeout (HA-290).
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// What is wrong with a watchdog, and what to do.
 package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertible {

@@ -1,7 +1,9 @@
 // Where the WAL of a cleanly stopped primary ends.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 extension ControlDataReader {
     /// The shutdown checkpoint that `data` speaks of; nil unless a primary was shut down cleanly (HA-320).

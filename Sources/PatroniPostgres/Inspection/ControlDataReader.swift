@@ -1,7 +1,8 @@
 // What is in the data directory: nothing, something unreadable, or a cluster with its control data.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// Control data that could not be read, and why.
 package struct ControlDataError: Error, Sendable, Hashable, CustomStringConvertible {

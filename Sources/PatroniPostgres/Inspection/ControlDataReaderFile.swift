@@ -1,6 +1,6 @@
 // The layout of global/pg_control, little-endian 64-bit, as PostgreSQL 13 to 19 write it.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniWAL
 
 /// Reads the file's bytes.

@@ -1,6 +1,7 @@
 // One parameter of the running server, with everything that sets it.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension Inspection {
     /// Nil: PostgreSQL knows no such parameter.

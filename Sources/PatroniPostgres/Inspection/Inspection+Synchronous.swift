@@ -1,7 +1,9 @@
 // What the primary says about its synchronous standbys.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 extension Inspection {
     /// The names and the position are asked first: a standby that reaches the position later has all WAL from before it (HA-182).

@@ -1,8 +1,9 @@
 // Asking the local server how it is: one prepared query a turn.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Keeps one connection to the local server and asks it. Connects again by itself; closes nothing on errors that leave
 /// the connection good.

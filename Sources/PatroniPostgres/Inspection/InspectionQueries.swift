@@ -1,6 +1,7 @@
 // The status queries and the reading of their rows. The same SQL from PostgreSQL 13 to 19.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 enum StatusQuery {
     /// Everything about WAL in one row; functions rather than views, as they skip permission checks and joins.

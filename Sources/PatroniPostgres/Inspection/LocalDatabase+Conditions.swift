@@ -1,9 +1,9 @@
 // Gathers the local conditions that explain a member's state in `patronictl why`.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     func conditions(by deadline: Moment) async -> ServerConditions {

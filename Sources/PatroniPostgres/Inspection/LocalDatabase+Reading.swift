@@ -1,8 +1,10 @@
 // What the REST API asks of PostgreSQL, on a connection of its own.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 extension LocalDatabase {

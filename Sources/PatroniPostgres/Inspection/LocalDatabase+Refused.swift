@@ -1,10 +1,11 @@
 // A server that runs and refuses the agent's login keeps its role; the agent rewrites the access files that may let it in again.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     /// The status from a look, completed by what else is known of a server that refuses the agent's login.

@@ -1,8 +1,9 @@
 // What is known of a running server that refuses this agent's login: its control file, its processes, a replication login.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Replication has users, addresses and lines in pg_hba.conf of its own, so its login often still works. A primary is
 /// recognised without it, too; a standby whose position is not known can't be compared with others.

@@ -1,7 +1,8 @@
 // The WAL that a restarted replica has on disk and has not replayed yet.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 import PatroniWAL
 
 /// PostgreSQL starts its WAL receiver only after it has replayed everything in `pg_wal`. Until then it reports no received

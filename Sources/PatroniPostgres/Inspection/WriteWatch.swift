@@ -1,6 +1,7 @@
 // A primary whose disk is dead goes on answering from memory. It shows in WAL that is not written any more.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Notices WAL that waits for the disk while nothing reaches it.
 struct WriteWatch: Sendable {

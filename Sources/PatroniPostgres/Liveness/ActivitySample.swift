@@ -1,7 +1,8 @@
 // What a server is doing, read from /proc and pg_wal. Needs no login, no catalog access and no lock.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 struct ActivitySample: Sendable {
     /// One child of the postmaster.

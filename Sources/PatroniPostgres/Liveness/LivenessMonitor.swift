@@ -1,7 +1,8 @@
 // Collects signs of life while the status query fails, and makes the final check before a primary is killed.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 actor LivenessMonitor {
     /// An uninterrupted series of failed status queries.

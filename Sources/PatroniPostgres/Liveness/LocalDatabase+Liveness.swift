@@ -1,8 +1,9 @@
 // Connects the status queries of the HA loop with the liveness monitor.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 extension LocalDatabase {
     package func checkLiveness(by deadline: Moment) async -> Liveness {

@@ -1,8 +1,8 @@
 // The files that describe the tables of a kept tail of WAL.
 
-import PatroniCore
 import PatroniPlatform
-import PatroniWAL
+import PatroniSupport
+import PatroniWALRecovery
 
 /// Earlier versions write and read only `tables.json`. It does not show that a definition is the one at the fork, so its tables
 /// are used only for comments. All methods block.

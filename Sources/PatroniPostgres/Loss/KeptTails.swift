@@ -1,8 +1,9 @@
 // The folder in which lost WAL lies, with what is known of it: a folder for each end, made whole or not at all. Blocking.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 struct KeptTails: Sendable {
     /// The first that can be written to is used.

@@ -1,10 +1,11 @@
 // Before data are thrown away: what only this member has is named, and its WAL kept.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func preserveLostWAL(comparedWith leader: Upstream) async {

@@ -1,7 +1,8 @@
 // Puts together what the WAL counts and what the catalogues call it.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniWAL
+import PatroniWALRecovery
 
 extension Loss {
     init(_ found: CommittedRows, _ names: TableNames) {

@@ -1,8 +1,9 @@
 // The entry point of the child process that LossDecoderProcess starts.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 package struct LossDecoderProgram {
     private let folder: String

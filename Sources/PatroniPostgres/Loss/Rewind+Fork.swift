@@ -1,7 +1,9 @@
 // Where the leader's history leaves this server's: what lies behind is lost when the server is rewound or copied anew.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 struct Fork: Sendable, Hashable {
     /// The last timeline that both have in common.

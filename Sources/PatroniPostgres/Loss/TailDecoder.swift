@@ -1,9 +1,10 @@
 // Decodes one directory of kept WAL. The agent runs this only in a child process.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniWAL
+import PatroniWALRecovery
 
 enum TailDecoder {
     /// Blocks. Every failure becomes a gap, and the last event is always `end`.

@@ -1,10 +1,12 @@
 // Finds out what a server had committed alone, and keeps the WAL that tells it, before that is thrown away.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import PatroniWAL
+import PatroniWALRecovery
 
 /// Nothing here keeps a member from coming back: what can't be read or kept is said, and that is all.
 struct TailKeeper: Sendable {

@@ -1,8 +1,10 @@
 // Reads what a server has committed behind the place where the leader's history leaves its own. Blocking.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 import PatroniWAL
+import PatroniWALRecovery
 
 struct TailReading: Sendable {
     let wal: WALFolder

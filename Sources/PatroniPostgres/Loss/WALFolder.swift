@@ -1,6 +1,6 @@
 // The WAL files of a folder as one stretch of bytes. Blocking.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniWAL
 

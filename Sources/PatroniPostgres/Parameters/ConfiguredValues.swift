@@ -1,6 +1,6 @@
 // What PostgreSQL's own program says about settings, with the server running or not.
 
-import PatroniCore
+import PatroniSupport
 
 /// How files of WAL get into the archive.
 enum WalArchive: Sendable, Hashable {

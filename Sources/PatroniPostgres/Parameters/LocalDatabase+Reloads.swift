@@ -2,9 +2,9 @@
 // knows which settings then wait for a restart (CFG-278).
 
 import Logging
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// What is known of the server's reloads.
 struct ReloadWatch: Sendable {

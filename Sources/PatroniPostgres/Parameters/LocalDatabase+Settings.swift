@@ -1,10 +1,11 @@
 // Applies new settings to a server that may be running: writes them, reloads, and tells which need a restart.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 extension LocalDatabase {

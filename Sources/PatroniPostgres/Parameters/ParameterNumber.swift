@@ -1,7 +1,6 @@
 // Numbers with units, as PostgreSQL reads and shows them (CFG-037 to CFG-041).
 
 import PatroniConfiguration
-import PatroniCore
 
 /// What a setting counts in when no unit is given: `kB`, `ms`, or a multiple such as `8kB`.
 struct BaseUnit: Sendable, Equatable {

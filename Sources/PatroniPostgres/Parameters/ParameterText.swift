@@ -1,6 +1,7 @@
 // Compares a configured value with the one a server reports (CFG-036, CFG-042).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 enum ParameterText {
     /// Patroni's lenient reading of a boolean; nil when the text is none.

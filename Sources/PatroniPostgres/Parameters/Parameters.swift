@@ -1,6 +1,6 @@
 // PostgreSQL's settings as the configuration files carry them: names in any case, values as text.
 
-import PatroniCore
+import PatroniSupport
 
 /// Settings by name; the case of names doesn't matter but is kept (CFG-023).
 package struct Parameters: Sendable, Hashable {

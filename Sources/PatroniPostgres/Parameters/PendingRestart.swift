@@ -1,6 +1,6 @@
 // Which changed settings wait for a restart, as the member's key tells it (CFG-277).
 
-import PatroniCore
+import PatroniSupport
 
 /// One setting's value now and after a restart.
 struct ParameterChange: Sendable, Hashable {

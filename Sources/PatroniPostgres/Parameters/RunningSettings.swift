@@ -1,7 +1,7 @@
 // What the running server says about its settings (CFG-278, HA-254).
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 enum RunningSettings {
     /// Rows of pg_settings, for ``ParameterDifference`` and ``RecoveryConfiguration``.

@@ -1,7 +1,7 @@
 // Removes lock files whose content was lost in a power failure. PostgreSQL refuses to start while one exists.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 struct BlankLockFiles: Sendable {
     var dataDirectory: String

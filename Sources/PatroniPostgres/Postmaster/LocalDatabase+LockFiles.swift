@@ -2,8 +2,8 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 extension LocalDatabase {
     /// `socketDirectories` is a value of `unix_socket_directories`. Single-user mode opens no sockets and needs none.

@@ -1,8 +1,8 @@
 // Suspends and resumes all processes of a server.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Any program of the same user can undo SIGSTOP. Therefore the suspended processes also lose the ability to write files: if one
 /// of them is resumed by another program, it cannot write WAL, and PostgreSQL crashes instead of making a commit durable.

@@ -1,8 +1,8 @@
 // The postmaster: found or started, watched to its end, signalled. It outlives the agent (HA-016).
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Starting a server that did not come about.
 package struct PostmasterError: Error, Sendable, Hashable, CustomStringConvertible {

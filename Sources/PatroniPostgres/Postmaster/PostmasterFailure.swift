@@ -1,7 +1,7 @@
 // Why PostgreSQL did not start, in its own words, wherever it has written them.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// A start that failed.
 ///

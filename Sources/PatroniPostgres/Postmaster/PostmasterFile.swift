@@ -1,6 +1,5 @@
 // postmaster.pid: which server runs on this data directory, and whether it accepts connections.
 
-import PatroniCore
 import PatroniPlatform
 
 /// The lines of `postmaster.pid`.

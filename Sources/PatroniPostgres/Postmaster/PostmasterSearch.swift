@@ -1,8 +1,8 @@
 // Which process is the postmaster of a data directory? Its working directory and its start time tell, never its name alone.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// What a look for the postmaster of a data directory has found.
 package enum PostmasterSearch: Sendable {

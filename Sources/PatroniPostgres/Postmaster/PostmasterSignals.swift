@@ -1,8 +1,9 @@
 // Telling the postmaster what to do: stop, reload, promote, die.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 extension StopMode {
     /// The signal that means this mode to a postmaster (HA-315).

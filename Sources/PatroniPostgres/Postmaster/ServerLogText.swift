@@ -1,6 +1,6 @@
 // What a server's log tells about its end: the last fatal message, with those before it that explain it.
 
-import PatroniCore
+import PatroniSupport
 
 /// The messages of a server's log, whatever stands before them on the line (`log_line_prefix`).
 struct ServerLogText: Sendable, Hashable {

@@ -1,8 +1,10 @@
 // The server's other processes: clients' backends while it stops, and what a killed postmaster left behind.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 /// One process below a postmaster.
 struct ServerProcess: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // Which PostgreSQL the installed programs belong to.
 
-import PatroniCore
+import PatroniSupport
 
 extension PostgresPrograms {
     /// The major version that `postgres --version` tells; nil when it can't be run.

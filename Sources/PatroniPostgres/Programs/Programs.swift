@@ -1,7 +1,7 @@
 // Running PostgreSQL's programs and the operator's scripts: bounded in time and output, killed with all they started.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// PostgreSQL's own programs, by the names they have unless `bin_name` says otherwise.
 package enum PostgresProgram: String, Sendable, Hashable, CaseIterable {

@@ -1,8 +1,8 @@
 // One run of a program, in a session of its own so that nothing of it can be left behind.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 struct ProgramRun: Sendable {
     /// How long SIGTERM may take before SIGKILL (HA-164).

@@ -1,8 +1,8 @@
 // A program that works on the data directory though the agent that started it is gone.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// Programs have sessions of their own, so they outlive an agent that was killed. Starting PostgreSQL on files that one of
 /// them is still writing would damage them; and ending a copy would leave half of one, which only an operator may throw

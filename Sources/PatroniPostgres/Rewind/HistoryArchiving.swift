@@ -1,8 +1,9 @@
 // Brings the timeline histories into the archive that a restore needs besides the newest one.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 /// What `archive_status` says of a timeline's history.
 enum HistoryMark: String, Sendable {

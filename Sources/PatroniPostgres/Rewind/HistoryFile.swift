@@ -1,7 +1,8 @@
 // The files in which PostgreSQL notes how its timelines came about.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 enum HistoryFile {
     /// Where one timeline's file lies.

@@ -1,10 +1,12 @@
 // Finds out whether this server's WAL diverges from the leader's, and rewinds it.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     /// Compares this server's WAL with the leader's history. A crashed server first recovers, as only recovery finds the end of

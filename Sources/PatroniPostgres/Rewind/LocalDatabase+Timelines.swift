@@ -1,10 +1,12 @@
 // Makes sure that no two promotions begin a timeline of the same number, whatever history files PostgreSQL has.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// The run of ``HistoryArchiving`` for one primary.
 struct HistoryTask {

@@ -1,7 +1,5 @@
 // Fetching WAL files that pg_rewind misses, for servers whose pg_rewind can't do it (HA-242).
 
-import PatroniCore
-
 enum MissingWAL {
     /// The segment that pg_rewind could not open, from what it wrote; nil when it failed for another reason.
     static func segment(inOutput text: String) -> String? {

@@ -1,8 +1,10 @@
 // WAL that a stopped server has received, hasn't replayed, and must not follow: the leader never wrote it.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 extension Rewind {
     /// A server that starts follows the newest timeline that its files know of, whatever its control data say. If that is

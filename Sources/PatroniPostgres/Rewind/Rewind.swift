@@ -1,9 +1,11 @@
 // Bringing a diverged server back to the leader's history: finding out, pg_rewind, and crash recovery before it.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 struct Rewind: Sendable {
     let server: LocalServer

@@ -1,6 +1,6 @@
 // Timelines that belong to other promotions: PostgreSQL must leave their numbers out.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 
 /// A promotion begins the timeline after the last one whose history file is there, without a gap. So a number is left out by

@@ -1,9 +1,10 @@
 // An incomplete WAL record at the timeline switch point, which keeps a replica from following the new leader.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import PatroniWAL
 
 /// A primary that fails while it writes a record across a segment boundary, typically on a full volume, leaves the first part

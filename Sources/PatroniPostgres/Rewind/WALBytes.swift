@@ -1,8 +1,10 @@
 // Bytes of WAL, here and on the leader. Two promotions that don't know of each other may take the same timeline number;
 // what they write is never the same, for their first record holds the time.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 /// A few bytes of WAL within one segment.
 struct WALPiece: Sendable, Hashable {

@@ -2,8 +2,8 @@
 
 import Glibc
 import Logging
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 struct WalArchiving: Sendable {
     let files: ServerFiles

@@ -1,7 +1,8 @@
 // Where the last record of the local WAL ends, which only pg_waldump can tell.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 struct WalDump: Sendable {
     let files: ServerFiles

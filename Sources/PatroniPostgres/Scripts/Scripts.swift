@@ -1,10 +1,11 @@
 // Runs the operator's scripts: callbacks, which are told what happens, and hooks, whose end is waited for.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// The scripts of one member; follows the configuration.
 actor Scripts: RoleCallbacks {

@@ -1,10 +1,12 @@
 // Promotes PostgreSQL, and stops a primary that comes too late: another member may lead by then.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func promote(

@@ -2,9 +2,9 @@
 
 import Logging
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {

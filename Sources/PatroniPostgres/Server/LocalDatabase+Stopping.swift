@@ -1,9 +1,11 @@
 // Ends the server: orders the stop, watches what it waits for, and uses harder means when time runs out.
 
 import Logging
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {

@@ -1,10 +1,12 @@
 // This member's PostgreSQL: the one owner of the postmaster, its files and its connections.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// The real server. The agent makes sure that long tasks run one at a time; status looks come in between.

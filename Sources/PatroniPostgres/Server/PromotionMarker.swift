@@ -1,10 +1,11 @@
 // Records a promotion request in the data directory, so that the next agent finds it.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// PostgreSQL removes its `promote` file when it accepts the request, which can be long before it opens as a primary. The marker
 /// exists from before the request until the server has been seen as a primary, or stopped. It needs no fsync, because a request

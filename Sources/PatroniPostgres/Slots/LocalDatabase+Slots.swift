@@ -1,10 +1,12 @@
 // Replication slots of this server: aligned every turn; logical ones that are missing are copied from the primary.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     package func reconcileSlots(_ wishes: SlotWishes, by deadline: Moment) async {

@@ -2,9 +2,11 @@
 // stopped, as no PostgreSQL before 17 can copy one by itself (HA-271, HA-273).
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 
 /// The state of logical slots as read from a primary.
 struct LogicalSlotCopy: Sendable, Hashable {

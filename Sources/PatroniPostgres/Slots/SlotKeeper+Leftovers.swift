@@ -1,9 +1,10 @@
 // Failover slots that were made on this server while it was the primary. From 17 on PostgreSQL copies such slots to standbys, and
 // refuses to copy any as long as a standby has one of the same name that is no copy.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 extension SlotKeeper {
     /// Drops those that the leader has, too: the copy takes their place within seconds. A slot that only this server has may be

@@ -1,6 +1,8 @@
 // Brings the server's replication slots in line with the plan (HA-278 to HA-282).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// What came of one round.
 struct SlotRound: Sendable, Hashable {

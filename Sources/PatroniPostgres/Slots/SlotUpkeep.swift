@@ -1,6 +1,6 @@
 // State that the maintenance of replication slots carries from one round to the next.
 
-import PatroniCore
+import PatroniHA
 
 struct SlotUpkeep: Sendable {
     var unmanaged = UnmanagedSlots()

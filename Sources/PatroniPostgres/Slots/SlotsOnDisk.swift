@@ -1,6 +1,5 @@
 // The slots that a stopped server will find when it starts: PostgreSQL refuses to start with settings that don't suit them.
 
-import PatroniCore
 import PatroniPlatform
 
 /// What `pg_replslot` asks of the next start.

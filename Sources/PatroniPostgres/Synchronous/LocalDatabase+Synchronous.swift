@@ -1,10 +1,12 @@
 // `synchronous_standby_names` of this server: set by the agent in synchronous mode, the operator's otherwise.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension LocalDatabase {
     private static let name = "synchronous_standby_names"

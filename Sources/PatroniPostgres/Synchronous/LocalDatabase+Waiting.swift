@@ -1,8 +1,8 @@
 // Finds out whether commits wait for standbys at all: `synchronous_standby_names` alone doesn't tell.
 
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// A flag in PostgreSQL's shared memory says whether any commit waits. Only the checkpointer changes it, when it reads the

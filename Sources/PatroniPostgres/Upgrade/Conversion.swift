@@ -1,9 +1,10 @@
 // Builds the new cluster beside a data directory. The rehearsal and the upgrade both use this code.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 /// What is upgraded to what.

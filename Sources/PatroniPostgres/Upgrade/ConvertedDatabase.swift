@@ -1,9 +1,10 @@
 // A complete new cluster beside the data directory: the exchange of the two, and the way back until then.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 /// Written into the workspace once pg_upgrade or the base backup has succeeded. From then on only the DCS can decide which of the

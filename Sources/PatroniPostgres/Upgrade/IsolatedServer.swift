@@ -1,8 +1,8 @@
 // A server that an upgrade runs with the member's real configuration, but without any effect on the outside.
 
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 struct IsolatedServer: Sendable {

@@ -1,10 +1,11 @@
 // The steps of a major upgrade as the agent calls them. The old cluster is intact until `openUpgraded`.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 /// What the server remembers between the steps.

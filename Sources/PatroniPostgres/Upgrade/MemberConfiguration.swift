@@ -1,9 +1,9 @@
 // The member's PostgreSQL configuration, applied to another data directory and version.
 
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 struct MemberConfiguration: Sendable {

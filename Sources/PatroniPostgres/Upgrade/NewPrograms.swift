@@ -1,8 +1,9 @@
 // Finds the programs of another major version on this machine.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 /// Programs that a major upgrade needs beside PostgreSQL's everyday ones.

@@ -1,8 +1,8 @@
 // Runs pg_upgrade from a stopped cluster into an empty one, and extracts its errors and its advice.
 
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 struct PgUpgrade: Sendable {

@@ -1,9 +1,10 @@
 // Performs the whole upgrade on a schema-only copy of the cluster, while the real server keeps running.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 struct Rehearsal: Sendable {

@@ -1,10 +1,11 @@
 // Gives a member with the old cluster a base backup of the new one, while its old data stay in place.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 struct ReplicaUpgrade: Sendable {

@@ -1,8 +1,8 @@
 // The old data directory after an upgrade, as long as a part of it is still to be deleted.
 
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 /// Recorded beside the data directory, so that the deletion survives a restart of the agent. Data without a record are never

@@ -1,7 +1,7 @@
 // Hands a WAL directory outside the data directory over from the old cluster to the new one. Blocking.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import SystemPackage
 

@@ -1,8 +1,9 @@
 // The state of the running server that matters to an upgrade, and the findings that follow from it.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct UpgradeFacts: Sendable {
     struct Extension: Sendable, Hashable {

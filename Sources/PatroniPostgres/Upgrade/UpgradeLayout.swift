@@ -2,7 +2,6 @@
 
 import Glibc
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
 import SystemPackage

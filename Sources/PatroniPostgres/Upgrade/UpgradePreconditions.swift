@@ -1,8 +1,9 @@
 // The findings about an upgrade that need no new cluster: paths, disk space, and settings of roles and databases.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 extension UpgradeSubject {

@@ -1,8 +1,9 @@
 // The timeline of an upgraded cluster, which continues the old cluster's history.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 /// pg_upgrade alone would restart at timeline 1. A replica would then find the old cluster's history files in the archive and

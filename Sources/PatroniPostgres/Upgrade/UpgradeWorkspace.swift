@@ -1,9 +1,9 @@
 // The private directory of an upgrade, and the processes that the upgrade starts in it.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import SystemPackage
 
 struct UpgradeWorkspace: Sendable, Hashable {

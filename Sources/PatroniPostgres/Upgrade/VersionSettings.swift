@@ -1,6 +1,5 @@
 // What a version of PostgreSQL offers, by its own account: settings with their defaults, and extensions.
 
-import PatroniCore
 import PatroniPlatform
 
 struct VersionOffer: Sendable, Hashable {

@@ -1,8 +1,9 @@
 // How much data the server has: what a new copy of it costs.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// PostgreSQL looks at each file of each database for that, so it is asked seldom.
 actor DataSize {

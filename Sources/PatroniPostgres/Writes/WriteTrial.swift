@@ -1,8 +1,9 @@
 // Does a write get through? Tried as a new client would: roles and states alone don't tell.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
 import PatroniPlatform
+import PatroniSupport
 
 /// One trial: a new session, its settings, and a message in the WAL that means nothing to anything that reads it, or instead of
 /// that a look at the commits of others.

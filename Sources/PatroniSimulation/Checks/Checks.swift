@@ -1,8 +1,10 @@
 // The invariants, checked after every step of a history.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 /// Sees the true state of the whole cluster, which no member can.
 struct Checks {

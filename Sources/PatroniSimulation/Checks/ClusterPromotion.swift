@@ -1,6 +1,8 @@
 // Invariant 8: when the operator promotes a standby cluster, its leader becomes the primary.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// Judged only while nothing else goes wrong: a leader that stands still or is cut off may lose its key to another member.
 /// Nor is it judged when the key expires before the leader's next turn because the store has not heard from it for long,

@@ -1,6 +1,7 @@
 // Finds a primary beside another one that its agent could have stopped.
 
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 
 /// Without a fencer two servers may accept writes for a while when an agent, a server or a disk stands still. When none
 /// does, an agent stops a primary that must not lead.

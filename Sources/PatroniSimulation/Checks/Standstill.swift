@@ -1,7 +1,8 @@
 // Invariant 7: a leader whose PostgreSQL stands still gives way if another member could lead and nothing else is wrong.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
+import PatroniSupport
 
 /// Such a leader endangers no data, but its cluster serves no writes.
 struct Standstill {

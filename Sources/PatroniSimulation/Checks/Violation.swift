@@ -1,7 +1,5 @@
 // A broken invariant.
 
-import PatroniCore
-
 /// The invariants, with the numbers of docs/simulator.md.
 enum Invariant: Int, CaseIterable {
     case oneWriter = 1

@@ -1,7 +1,8 @@
 // Configurations of simulated members, read once and shared by all histories with the same settings.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// Reading and checking a configuration costs more than a minute of simulated time.
 final class Blueprints {

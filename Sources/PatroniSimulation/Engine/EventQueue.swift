@@ -1,6 +1,6 @@
 // The events of a history in order of time: a heap. Of two events at the same moment the one planned first comes first.
 
-import PatroniCore
+import PatroniSupport
 
 struct EventQueue {
     /// The heap moves only these numbers; the actions stay in place.

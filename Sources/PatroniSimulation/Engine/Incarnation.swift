@@ -1,8 +1,9 @@
 // One run of one member's agent, from its start to its crash or end.
 
-import PatroniCore
+import PatroniHA
 import PatroniLoop
 import PatroniPorts
+import PatroniSupport
 
 /// Lives are numbered through a history; a restarted agent is another life of the same member.
 ///

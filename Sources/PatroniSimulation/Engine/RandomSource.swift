@@ -1,6 +1,6 @@
 // Repeatable randomness: one seed, one sequence.
 
-import PatroniCore
+import PatroniSupport
 
 /// SplitMix64: small, fast, and good enough to choose faults.
 struct RandomSource: RandomNumberGenerator {

@@ -1,6 +1,8 @@
 // A simulated member: the state that outlives its agent.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 struct SimulatedMember {
     let index: Int

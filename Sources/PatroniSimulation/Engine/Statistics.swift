@@ -1,7 +1,5 @@
 // Counts of what the histories contained, to judge whether they tested enough.
 
-import PatroniCore
-
 struct Statistics {
     var histories = 0
     var simulated: Duration = .zero

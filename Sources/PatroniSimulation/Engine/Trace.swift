@@ -1,6 +1,6 @@
 // A history's events, as one number to compare and, on demand, as a story to read.
 
-import PatroniCore
+import PatroniSupport
 
 /// The subject of a line of the story.
 enum Actor: Hashable {

@@ -1,10 +1,11 @@
 // Agents are started, crash, and end.
 
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
 import PatroniLoop
 import PatroniPorts
+import PatroniSupport
 
 extension World {
     func startAgent(_ index: Int) {

@@ -1,9 +1,9 @@
 // A world without agents, for tests of a single port.
 
 import CSimulation
-import PatroniCore
-import PatroniKeys
+import PatroniDCSCore
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 extension World {

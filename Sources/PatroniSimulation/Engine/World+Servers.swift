@@ -1,6 +1,6 @@
 // Events of PostgreSQL that its agent doesn't cause, and how long operations take.
 
-import PatroniCore
+import PatroniClusterModel
 
 extension World {
     func startTime(afterCrash isCrashed: Bool) -> Duration {

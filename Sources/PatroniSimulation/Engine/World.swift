@@ -2,11 +2,13 @@
 
 import CSimulation
 import Logging
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniLoop
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Holds the cluster, its surroundings and the clock.
 ///

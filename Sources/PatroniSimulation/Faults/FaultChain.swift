@@ -1,6 +1,7 @@
 // Faults that depend on each other: each starts after an effect of the one before.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Some mistakes do harm only when two or three faults come in one order, within moments that random faults hardly ever hit.
 /// A chain names members by their roles: 0 leads when the chain begins, 1 is the next to lead (a synchronous standby if there

@@ -1,6 +1,6 @@
 // Faults and operators' commands as texts.
 
-import PatroniCore
+import PatroniSupport
 
 extension Fault {
     /// The words that stories print and scenarios accept.

@@ -1,6 +1,6 @@
 // Draws a history's plan from its seed.
 
-import PatroniCore
+import PatroniSupport
 
 extension HistoryPlan {
     init(seed: UInt64, mode: Mode = .mixed) {

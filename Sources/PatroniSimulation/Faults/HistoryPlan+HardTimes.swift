@@ -1,7 +1,5 @@
 // Conditions that look like faults while everything works: refused logins, and promotions with much WAL to replay.
 
-import PatroniCore
-
 extension HistoryPlan {
     /// A separate random source, so that older seeds keep their other faults.
     mutating func drawHardTimes(busy: Duration) {

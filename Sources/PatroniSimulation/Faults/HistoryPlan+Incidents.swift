@@ -1,6 +1,6 @@
 // Operational incidents: a cloned host, a reused address, a restored DCS, a restart with unreplayed WAL.
 
-import PatroniCore
+import PatroniSupport
 
 extension HistoryPlan {
     private typealias Link = FaultChain.Link

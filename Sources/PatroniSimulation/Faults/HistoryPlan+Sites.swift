@@ -1,7 +1,7 @@
 // Histories with two sites: when the cluster replicates from the other site, and when it is independent.
 
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 extension HistoryPlan {
     /// A separate random source: histories without another site stay as they are. No seed in OnceFailed.swift from before

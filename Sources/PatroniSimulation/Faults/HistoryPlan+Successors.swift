@@ -1,6 +1,6 @@
 // Histories with `sealed_failover: always`.
 
-import PatroniCore
+import PatroniSupport
 
 extension HistoryPlan {
     /// Brief histories below this seed stay as they are: some are among those that once failed.

@@ -1,6 +1,7 @@
 // The plan that a seed stands for: the cluster, its settings, and all faults and commands.
 
-import PatroniCore
+import PatroniHA
+import PatroniSupport
 
 /// Drawn from the seed before the history begins, so that it can be printed beforehand and shortened afterwards.
 struct HistoryPlan {

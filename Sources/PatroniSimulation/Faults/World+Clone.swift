@@ -1,6 +1,7 @@
 // A spare host boots from a copy of the leader's disk, with its name and its published addresses.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension World {
     /// Requests and replication connections for the shared name reach the original only.

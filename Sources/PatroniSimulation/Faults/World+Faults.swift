@@ -1,6 +1,7 @@
 // Faults begin and end.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension World {
     /// Plans all events that the agents don't cause.

@@ -1,9 +1,11 @@
 // Operators' actions on a simulated cluster, as patronictl carries them out.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniLoop
 import PatroniPorts
+import PatroniSupport
 
 extension World {
     func carryOut(_ command: OperatorCommand) {

@@ -1,6 +1,8 @@
 // The other site: a PostgreSQL without an agent, from which a standby cluster replicates.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// The other site's operators. Their server is a primary from the beginning; before this cluster becomes its standby, it
 /// has to be a standby of this cluster.

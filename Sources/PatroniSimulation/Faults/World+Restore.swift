@@ -1,6 +1,7 @@
 // The DCS is restored from a backup, or re-created empty, while the agents keep running.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 struct StoreRestore: Hashable {
     /// The DCS is re-created without any key.

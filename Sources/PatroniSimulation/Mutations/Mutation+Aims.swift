@@ -1,7 +1,5 @@
 // Faults for the mistakes that do harm only at a moment which one random history in thousands hits.
 
-import PatroniCore
-
 extension Mutation {
     /// By the mistake's name. The search for it begins each history with this chain, so that a change of the agent doesn't lose it.
     static var aimedFaults: [String: [FaultChain.Link]] {

@@ -1,6 +1,6 @@
 // Deliberate mistakes, each a plausible one; the simulator must notice them.
 
-import PatroniCore
+import PatroniHA
 import PatroniPorts
 
 /// One mistake: removed rules, or a port that breaks its promise.

@@ -1,7 +1,7 @@
 // Counts the seeds until a mistake is noticed.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 /// The result for one mistake.
 package struct MutationResult: Sendable {

@@ -1,6 +1,5 @@
 // The table in docs/simulator.md: the mistakes, and the seeds that have shown them.
 
-import PatroniCore
 import PatroniPlatform
 
 struct MutationTable {

@@ -1,8 +1,8 @@
 // `patroni-simulator mutations`: checks that the simulator notices deliberate mistakes.
 
 import ArgumentParser
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 struct MutationsCommand: ParsableCommand {

@@ -1,9 +1,12 @@
 // A PostgreSQL, or the agent's control of it, with a deliberate mistake.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 /// Wraps the capabilities of a simulated server that a ``Spoil`` can affect, and injects that one mistake.
 struct SpoiledServer: ServerMonitoring, PostmasterControl, ReplicationControl, SynchronousCommitControl {

@@ -1,8 +1,10 @@
 // A store's client with a deliberate mistake.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 /// Passes everything on to the simulated store, except for the one mistake.
 struct SpoiledStore: ConfigurationStore {

@@ -1,8 +1,10 @@
 // The fencer: a separate process that outlives its agent and knows only the deadline it was given.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 struct SimulatedGuard: LeaseGuard {
     let world: World

@@ -1,9 +1,12 @@
 // Files, callbacks and witnesses of a simulated agent.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct SimulatedHost: AgentHost {
     let world: World

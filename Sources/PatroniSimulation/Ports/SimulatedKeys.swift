@@ -1,8 +1,9 @@
 // A member's connection to the model store: requests take time, get lost, and are given up at their deadline.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPorts
+import PatroniSupport
 
 /// The store's servers as one member reaches them.
 struct SimulatedKeys: KeyServer {

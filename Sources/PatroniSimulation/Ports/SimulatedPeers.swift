@@ -1,8 +1,10 @@
 // The other members, asked over the model network.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniLoop
 import PatroniPorts
+import PatroniSupport
 
 struct SimulatedPeers: Peers {
     let world: World

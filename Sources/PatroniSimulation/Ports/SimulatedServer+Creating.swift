@@ -1,8 +1,11 @@
 // Data directories of model servers: created, copied, compared, rewound.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniDiagnostics
+import PatroniHA
 import PatroniPorts
+import PatroniSupport
 
 extension SimulatedServer {
     func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {

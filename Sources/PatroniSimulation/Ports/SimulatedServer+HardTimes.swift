@@ -1,8 +1,9 @@
 // A model server may refuse its agent's login, or have much WAL to replay before a promotion ends.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension SimulatedServer {
     static let refusal = LoginRefusal(.login, "FATAL: password authentication failed")

@@ -1,9 +1,11 @@
 // Starting, stopping and promoting a model server, as the real module does it.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 extension SimulatedServer {
     func model<Value>(_ body: (inout ModelFleet) throws(ModelFailure) -> Value) throws(JobFailure) -> Value {

@@ -1,7 +1,9 @@
 // The server operations that the simulator does not model, each with its fixed result.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniPorts
+import PatroniSupport
 
 extension SimulatedServer {
     func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? { nil }

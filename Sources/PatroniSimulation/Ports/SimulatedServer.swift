@@ -1,9 +1,11 @@
 // A member's PostgreSQL as its agent sees it: the model fleet, with the time that queries and operations take.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 
 struct SimulatedServer: AllServerCapabilities {
     let world: World

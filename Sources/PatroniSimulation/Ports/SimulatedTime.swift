@@ -1,7 +1,7 @@
 // A member's clocks and timers, in virtual time.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 
 struct SimulatedTime: TimeSource {
     let world: World

@@ -1,6 +1,8 @@
 // Data directories: created, copied, compared, rewound, removed.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 extension ModelFleet {
     /// initdb: a new database, shut down cleanly.

@@ -1,6 +1,6 @@
 // The flow of WAL: primaries write, standbys receive and confirm, commits are acknowledged.
 
-import PatroniCore
+import PatroniClusterModel
 
 extension ModelFleet {
     /// Advances all servers to a moment before which no event is due. Reads through spans where possible: an array returns a copy

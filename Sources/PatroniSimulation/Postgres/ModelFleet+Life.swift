@@ -1,6 +1,7 @@
 // A server's life cycle: start, promotion, stop, crash, standstill.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension ModelFleet {
     /// Sizes of WAL records; it only matters that they are not zero.

@@ -1,6 +1,8 @@
 // What the servers report: pg_controldata, the status query, pg_stat_replication.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 /// A row of pg_stat_replication.
 package struct ModelStream: Sendable, Hashable {

@@ -1,6 +1,7 @@
 // Detects lost commits, two writers and forks.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// One commit of the application.
 package struct ModelCommit: Sendable, Hashable {

@@ -1,6 +1,7 @@
 // Connections between standbys and their upstreams: how they are made and lost.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 extension ModelFleet {
     /// Whether messages of its upstream arrive at the standby `index`.

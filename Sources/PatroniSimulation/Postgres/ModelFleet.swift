@@ -1,7 +1,8 @@
 // All PostgreSQL servers of a simulated cluster, and the connections between them. A value: no clock, no task, no
 // randomness.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// Each change passes the time in. Between two changes all positions move at constant speed, so only the moments of
 /// events (a retry, a time limit, the end of a start) are computed.

@@ -1,6 +1,6 @@
 // The model of a server's WAL: the writer of each part, and where the parts meet.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// Distinguishes two promotions that chose the same timeline number; PostgreSQL itself can't.
 package struct ModelWriter: Sendable, Hashable {

@@ -1,6 +1,6 @@
 // One model server: its files, its process, its upstream and its standbys.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// A server's index in its fleet.
 package struct ServerID: Sendable, Hashable, CustomStringConvertible {

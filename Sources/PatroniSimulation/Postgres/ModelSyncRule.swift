@@ -1,6 +1,7 @@
 // synchronous_standby_names as PostgreSQL applies it: which standbys count, and up to where commits are acknowledged.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 
 struct ModelSyncRule: Sendable, Equatable {
     var method = SynchronousNames.Method.first

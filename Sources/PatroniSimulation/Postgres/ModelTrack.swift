@@ -1,6 +1,6 @@
 // The recent positions of a server's WAL: other servers know them with the network's delay.
 
-import PatroniCore
+import PatroniClusterModel
 
 /// Positions over time, interpolated between samples. Keeps the last seconds only.
 struct ModelTrack: Sendable {

@@ -1,6 +1,6 @@
 // Runs one history from its seed to its end.
 
-import PatroniCore
+import PatroniSupport
 
 /// The result of one seed.
 package struct HistoryResult {

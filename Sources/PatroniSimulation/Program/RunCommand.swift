@@ -1,8 +1,8 @@
 // `patroni-simulator run`: runs many histories, one on each core that is available.
 
 import ArgumentParser
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 
 struct RunCommand: ParsableCommand {

@@ -1,8 +1,9 @@
 // The command line of patroni-simulator.
 
 import ArgumentParser
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
+import PatroniSupport
 
 package struct SimulatorCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(

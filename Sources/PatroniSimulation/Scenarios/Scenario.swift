@@ -1,7 +1,8 @@
 // A scenario as text: what happens to a cluster, and how the agents react. Each answers an operator's question.
 
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniSupport
 
 /// The first line is the question. Then `members 3`, `settings {…}`, `tags beta {…}`, `until 240`, and timed events: `60
 /// crash of alpha's machine, for 120 s`, `60 switchover to beta`. The answer is below a line of dashes.

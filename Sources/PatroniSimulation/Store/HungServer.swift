@@ -1,6 +1,7 @@
 // One of the store's own servers hangs: it continues to answer for itself, but receives no new data.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 
 /// A store server whose disk hangs, modelled on etcd: requests that need the majority get no answer there, all others
 /// do.

@@ -1,7 +1,5 @@
 // Which parts of the network reach each other, and how fast.
 
-import PatroniCore
-
 /// A place on the network.
 enum Node: Hashable {
     case member(Int)

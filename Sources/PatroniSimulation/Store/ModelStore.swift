@@ -1,8 +1,9 @@
 // The model store: one consistent copy of all keys, changed by one request after another, with sessions that expire.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPorts
+import PatroniSupport
 
 /// Keeps a cluster's keys as etcd does: texts with revisions, some of them bound to a session.
 struct ModelStore {

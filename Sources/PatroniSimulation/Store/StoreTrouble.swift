@@ -1,7 +1,5 @@
 // The store's present faults.
 
-import PatroniCore
-
 struct StoreTrouble {
     /// The store doesn't answer. Counted, because outages may overlap.
     var outages = 0

@@ -1,8 +1,9 @@
 // The way to the store and back, its watch messages, and the expiry of sessions.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPorts
+import PatroniSupport
 
 extension World {
     /// One way: half of a request's time within a data centre.

@@ -1,9 +1,10 @@
 // Copies that were interrupted, slots that don't suit the settings, and hosts that don't answer.
 
 import Glibc
-import PatroniCore
 import PatroniPlatform
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("Copies at the edge", .edge) struct EdgeCopies {

@@ -1,7 +1,6 @@
 // An agent whose callbacks hang ends all the same.
 
 import Glibc
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

@@ -1,8 +1,9 @@
 // The situations of docs/headlines.md on real servers, and what patronictl tells who asks first when the store is silent already.
 
 import Glibc
-import PatroniCore
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("Edges: headlines of real clusters", .serialized, .edge) struct EdgeHeadlines {

@@ -1,7 +1,7 @@
 // PostgreSQL that refuses its agent's login, and agents that start without a store.
 
 import Glibc
-import PatroniCore
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

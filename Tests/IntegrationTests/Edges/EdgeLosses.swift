@@ -2,7 +2,8 @@
 // PATRONI_ROUNDS says how many (`EDGE=Losses PATRONI_ROUNDS=50 make edges`).
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 extension IntegrationTests {

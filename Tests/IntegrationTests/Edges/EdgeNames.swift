@@ -2,7 +2,6 @@
 // and the fencer recognise it all the same, or say that they don't.
 
 import Glibc
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

@@ -1,7 +1,6 @@
 // Servers that no agent can look after: a suspended primary that is resumed by another program, and an orphaned promotion.
 
 import Glibc
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

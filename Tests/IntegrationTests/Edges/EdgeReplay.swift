@@ -1,8 +1,9 @@
 // A promotion with minutes of WAL to replay.
 
 import Glibc
-import PatroniCore
 import Testing
+
+@testable import PatroniSupport
 
 extension IntegrationTests {
     @Suite("Edges: long replays", .serialized, .edge) struct EdgeReplay {

@@ -1,7 +1,6 @@
 // One of three etcd servers has a disk that hangs. It goes on answering: it renews leases and shows keys as they were.
 
 import Glibc
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

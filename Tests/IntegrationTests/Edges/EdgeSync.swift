@@ -1,7 +1,7 @@
 // Synchronous standbys where the disk is slow, and where another program streams under a member's name.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 /// A library that makes the checkpointer hang in the fsync of a table as long as there is a file `slow` beside the data

@@ -1,6 +1,6 @@
 // Major upgrades of whole clusters under writes, with members that are killed, absent, or short of disk space.
 
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 extension IntegrationTests {

@@ -1,7 +1,6 @@
 // Whole clusters on PostgreSQL 17, 18 and 19, and the archive after a promotion has skipped timeline numbers.
 
 import Glibc
-import PatroniCore
 import Testing
 
 extension IntegrationTests {

@@ -1,7 +1,5 @@
 // One row of docs/headlines.md, and whether what a program says agrees with it.
 
-import PatroniCore
-
 struct HeadlineRow: Sendable {
     var section: String
     var situation: String

@@ -1,7 +1,6 @@
 // Situations without a leader or a store, and those of replicas.
 
 import Glibc
-import PatroniCore
 
 extension RealSituation {
     private static let typo = #"unrecognized configuration parameter "shared_bufers""#

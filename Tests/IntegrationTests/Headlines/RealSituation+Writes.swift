@@ -1,7 +1,6 @@
 // Situations in which a member leads: writes work, wait or are refused.
 
 import Glibc
-import PatroniCore
 
 extension RealSituation {
     private static let strict = #""synchronous_mode": true, "synchronous_mode_strict": true"#

@@ -1,6 +1,6 @@
 // A row of docs/headlines.md on real servers: how to bring a cluster there, and what `top`, `ready`, `why` and the page say then.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 struct RealSituation: Sendable, CustomTestStringConvertible {

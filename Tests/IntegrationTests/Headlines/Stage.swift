@@ -1,9 +1,10 @@
 // A cluster of pg1, pg2 and pg3 that tests bring into a situation and back again.
 
 import Glibc
-import PatroniCore
 import Synchronization
 import Testing
+
+@testable import PatroniSupport
 
 final class Stage: Sendable {
     let cluster: TestCluster

@@ -1,6 +1,8 @@
 // How the cluster's own etcd stands in the headline, beside PostgreSQL.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
 import Testing
 
 @Suite("etcd in the headline") struct EtcdReportTests {

@@ -1,7 +1,10 @@
 // The headline in sixty situations. docs/headlines.md shows them all; `make docs` writes it anew, for people to review.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniSupport
 import Testing
 
 @Suite("Headline") struct HeadlineTests {

@@ -1,6 +1,9 @@
 // The sixty situations that docs/headlines.md shows with their headlines.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniSupport
 
 extension Scene {
     static let all: [(title: String, scenes: [Scene])] = [

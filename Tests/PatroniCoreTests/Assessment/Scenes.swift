@@ -1,6 +1,8 @@
 // Situations of a cluster of three, each as one change to a healthy one: what the headline is tried on.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniSupport
 
 struct Scene: Sendable {
     let name: String

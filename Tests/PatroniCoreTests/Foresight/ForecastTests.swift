@@ -2,7 +2,10 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("What if") struct ForecastTests {
     private func pause(_ forecast: Forecast) -> ClosedRange<Duration>? {

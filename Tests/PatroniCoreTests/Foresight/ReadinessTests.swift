@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniSupport
 
 @Suite("Ready") struct ReadinessTests {
     private func verdict(_ live: LiveCluster, _ seconds: Int? = nil, _ bytes: Int64? = nil) -> Readiness.Verdict {

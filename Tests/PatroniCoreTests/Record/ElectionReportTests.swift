@@ -2,7 +2,10 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Nobody leads") struct ElectionReportTests {
     /// What beta says of everybody when its turn has ended.

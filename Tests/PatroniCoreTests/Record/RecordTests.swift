@@ -2,7 +2,10 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniHA
+@testable import PatroniSupport
 
 extension TurnRecord {
     /// A turn driven to its end, as the agent writes it down.

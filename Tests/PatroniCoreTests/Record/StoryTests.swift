@@ -2,7 +2,10 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Stories") struct StoryTests {
     private func later(_ now: Observation, _ seconds: Int) -> Observation {

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Finishing a bootstrap") struct BootstrapTests {
     /// alpha has just created the database; the store only knows that somebody is at it.

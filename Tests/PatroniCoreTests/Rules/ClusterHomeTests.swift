@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("The cluster's home") struct ClusterHomeTests {
     private static let data = DataDirectory.holds(.make(.inProduction))

@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Duplicate members") struct DuplicateMemberTests {
     private static let waiting = Observation.crashedPrimary.noLease.with { $0.nameConflict = .lockHeldByOtherAgent }

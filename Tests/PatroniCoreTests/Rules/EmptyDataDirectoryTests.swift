@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Empty data directory") struct EmptyDataDirectoryTests {
     static let unreadable = Observation.empty.with { $0.directory = .unreadable("global/pg_control is too short") }

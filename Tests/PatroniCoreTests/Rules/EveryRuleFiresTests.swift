@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniHA
 
 enum EveryRule {
     /// All rows of all table tests.

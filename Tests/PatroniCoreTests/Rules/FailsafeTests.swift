@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Failsafe") struct FailsafeTests {
     static let silent = Observation.primary.failsafeOn.storeSilent

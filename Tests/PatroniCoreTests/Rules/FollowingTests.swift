@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Holding the lock") struct HoldingTheLockTests {
     static let standby = Observation.primary.server(.standby())

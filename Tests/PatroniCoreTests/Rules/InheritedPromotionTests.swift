@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 @Suite("An inherited promotion") struct InheritedPromotionTests {
     static let found = Observation.primary.server(.standby())

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("A job in progress") struct JobInProgressTests {
     static let starting = Observation.crashedPrimary.server(.starting)

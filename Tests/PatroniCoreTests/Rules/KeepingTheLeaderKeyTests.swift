@@ -3,7 +3,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 @Suite("Keeping the leader key") struct KeepingTheLeaderKeyTests {
     static let rows: [Row] = [

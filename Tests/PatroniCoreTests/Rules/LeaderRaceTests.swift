@@ -5,7 +5,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Leader race") struct LeaderRaceTests {
     static let beta = Observation.standby.unlocked

@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 @Suite struct PointInTimeRestoreTests {
     private static func restored(_ reason: String) -> Observation {

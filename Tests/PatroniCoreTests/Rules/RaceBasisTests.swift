@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 @Suite("What a race was decided by") struct RaceBasisTests {
     static func history(_ timelines: UInt32...) -> TimelineHistory {

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Leader race on request") struct RaceOnRequestTests {
     static let beta = Observation.standby.unlocked

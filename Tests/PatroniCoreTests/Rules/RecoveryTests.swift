@@ -4,7 +4,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Recovery") struct RecoveryTests {
     static let failedStart: @Sendable (inout Memory) -> Void = {

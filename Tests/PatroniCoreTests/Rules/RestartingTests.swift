@@ -3,7 +3,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 @Suite("Restarting") struct RestartingTests {
     /// alpha, which was the primary and led until somebody stopped it in maintenance mode.

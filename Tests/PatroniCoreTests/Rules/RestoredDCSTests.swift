@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 extension Observation {
     /// alpha was the leader and gamma its synchronous standby. The restored DCS has the leader beta.

@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 extension Observation {
     /// beta, in a cluster with quorum commit whose leader alpha is silent. Everybody else misses it, too.

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Starting up") struct StartingUpTests {
     static let leader = Observation.crashedPrimary.server(.starting)

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Store silent") struct StoreSilentTests {
     static let rows: [Row] = [

@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("A suspended primary") struct SuspensionTests {
     static func suspended(for span: Duration) -> Observation {

@@ -3,7 +3,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Switching over") struct SwitchingOverTests {
     static let soon = WallTime.noon + .seconds(4)

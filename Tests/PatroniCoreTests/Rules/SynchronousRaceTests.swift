@@ -3,7 +3,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 @Suite("Leader race with synchronous replication") struct SynchronousRaceTests {
     /// It has left the former leader, so that its own vote counts.

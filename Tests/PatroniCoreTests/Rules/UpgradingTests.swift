@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 extension Observation {
     fileprivate func upgrade(_ change: (MajorUpgrade) -> MajorUpgrade) -> Observation {

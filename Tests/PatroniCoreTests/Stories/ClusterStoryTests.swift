@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniSupport
 
 @Suite("Stories of clusters") struct ClusterStoryTests {
     /// Three members that have found each other; alpha leads in most stories, but the race decides.

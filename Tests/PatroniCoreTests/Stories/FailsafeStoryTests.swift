@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniSupport
 
 @Suite("Failsafe stories") struct FailsafeStoryTests {
     private static func formed(seed: UInt64 = 1) -> ModelCluster {

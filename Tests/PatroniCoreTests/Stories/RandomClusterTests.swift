@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniSupport
 
 @Suite("Random clusters") struct RandomClusterTests {
     @Test(arguments: 1...120) func `whatever goes wrong, there is never more than one primary, and one in the end`(

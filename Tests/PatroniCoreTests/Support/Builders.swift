@@ -1,6 +1,8 @@
 // The words the tests are written in: members alpha (who leads), beta and gamma, seen by one of them.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 
 extension Moment {
     static let start = Moment(nanoseconds: 1_000_000_000_000)

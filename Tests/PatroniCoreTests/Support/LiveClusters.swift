@@ -1,6 +1,8 @@
 // Live clusters for questions about the future: alpha leads, beta and gamma stream, and all of them answer.
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniDiagnostics
+@testable import PatroniSupport
 
 extension LiveCluster {
     static var healthy: LiveCluster { make(.healthy, ClusterSettings()) }

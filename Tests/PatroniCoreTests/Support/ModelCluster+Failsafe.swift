@@ -1,6 +1,8 @@
 // Failsafe mode in the model: the map in the store, the question, and the promises.
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 extension ModelCluster {
     mutating func useFailsafe() {

@@ -1,6 +1,8 @@
 // Long tasks of the model: how long they take, and what they leave behind.
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 extension ModelCluster {
     mutating func begin(_ job: Job, _ index: Int) {

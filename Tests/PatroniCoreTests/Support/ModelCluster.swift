@@ -1,6 +1,8 @@
 // Real cores, a model store with a lease, model servers, virtual time: whole stories in milliseconds.
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 struct ModelCluster {
     var now = Moment.start

@@ -1,6 +1,8 @@
 // One member of the model cluster: a real core beside a model of PostgreSQL.
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 struct ModelMember {
     enum Server: Hashable { case stopped, starting(asPrimary: Bool), primary, standby }

@@ -1,6 +1,8 @@
 // Observations nobody would think of, made from a seed.
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 extension SeededRandom {
     private static let names: [MemberName] = ["alpha", "beta", "gamma"]

@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 /// What the world answers when the rules ask or act.
 struct World: Sendable, Hashable {

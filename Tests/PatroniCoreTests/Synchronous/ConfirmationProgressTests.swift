@@ -1,6 +1,8 @@
 // A synchronous standby that is connected and confirms nothing leaves the set, and comes back when it has caught up.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 import Testing
 
 @Suite("Standbys that confirm nothing") struct ConfirmationProgressTests {

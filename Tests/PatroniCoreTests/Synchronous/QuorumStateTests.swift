@@ -1,7 +1,8 @@
 // Quorum commit's state machine, all of it: every state three standbys can be in, every single step (HA-198, HA-199,
 // HA-200, HA-201, HA-202, HA-203, HA-204, HA-205, HA-206, HA-207, HA-208).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import Testing
 
 /// Sets of three standbys as bits: every one of them is looked at.

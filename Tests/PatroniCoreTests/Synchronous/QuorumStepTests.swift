@@ -1,7 +1,9 @@
 // Quorum commit, step by step, as the leader's agent takes it. alpha leads.
 // HA-183, HA-184, HA-188, HA-191, HA-192, HA-193, HA-194, HA-200, HA-201, HA-211.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 import Testing
 
 @Suite("Steps of quorum commit") struct QuorumStepTests {

@@ -2,7 +2,9 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
+@testable import PatroniSupport
 
 /// Four members, each with a log of numbered records. Who leads takes the steps of ``SynchronousReplication``; who races
 /// is judged by the rules of the leader race.

@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniHA
 
 @Suite("Quorum commit, at random") struct RandomQuorumTests {
     private func walk(_ seeds: ClosedRange<UInt64>, steps: Int, switchesModes: Bool) -> Int {

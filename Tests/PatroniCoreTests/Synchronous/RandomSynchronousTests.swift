@@ -1,6 +1,8 @@
 // Synchronous replication against a model: answers get lost, writes land late, reloads take their time (HA-185).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 import Testing
 
 /// A primary with its standbys, its store and its agent, each going its own way.

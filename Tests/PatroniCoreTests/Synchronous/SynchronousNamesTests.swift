@@ -1,6 +1,7 @@
 // `synchronous_standby_names` is written and understood as PostgreSQL does (HA-187).
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import Testing
 
 @Suite("synchronous_standby_names") struct SynchronousNamesTests {

@@ -1,7 +1,9 @@
 // Synchronous replication, step by step: each test reads like the rule it is about. alpha leads.
 // HA-155, HA-176, HA-177, HA-178, HA-179, HA-180, HA-181, HA-182, HA-184, HA-185, HA-186, HA-188, HA-192, HA-193.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 import Testing
 
 extension StandbyStream {

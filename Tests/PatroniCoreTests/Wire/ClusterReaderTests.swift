@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
 
 @Suite("Reading a cluster's keys again") struct ClusterReaderTests {
     private static let texts: [String: [String]] = [

@@ -4,7 +4,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniSupport
 
 @Suite("Keys in the store") struct KeyWireTests {
     // status

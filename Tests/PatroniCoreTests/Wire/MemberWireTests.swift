@@ -5,7 +5,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniSupport
 
 @Suite("Members in the store") struct MemberWireTests {
     static let primary =

@@ -1,6 +1,6 @@
 // Times that people type, beside what Patroni's parser (python-dateutil) makes of the same texts.
 
-import PatroniCore
+import PatroniSupport
 import Testing
 
 @Suite("Typed times") struct TimeTextTests {

@@ -2,7 +2,8 @@
 
 import Testing
 
-@testable import PatroniCore
+@testable import PatroniClusterModel
+@testable import PatroniSupport
 
 @Suite("JSON") struct JSONTests {
     @Test(arguments: [

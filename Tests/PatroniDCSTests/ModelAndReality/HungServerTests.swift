@@ -1,13 +1,14 @@
 // One of the store's servers hangs and answers for itself: what the leader that uses it believes. The suite EdgeStore of
 // the cluster tests has the same with real servers.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import TestSupport
 import Testing
 
-@testable import PatroniKeys
+@testable import PatroniDCSCore
 @testable import PatroniSimulation
 
 @Suite("A store's server that hangs", .fewAtATime) struct HungServerTests {

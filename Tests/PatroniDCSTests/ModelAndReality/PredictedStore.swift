@@ -1,9 +1,10 @@
 // The scenario in the simulator's store.
 
-import PatroniCore
-import PatroniKeys
+import PatroniClusterModel
+import PatroniDCSCore
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 import TestSupport
 

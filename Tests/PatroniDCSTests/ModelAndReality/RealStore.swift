@@ -1,9 +1,10 @@
 // The scenario with a real etcd and the agent's own client.
 
 import Glibc
-import PatroniCore
+import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniSupport
 import Testing
 
 @testable import PatroniDCS

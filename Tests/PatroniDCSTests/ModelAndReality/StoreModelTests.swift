@@ -1,7 +1,7 @@
 // The simulator's store against a real etcd: the same requests, and after each the same is to be seen.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

@@ -1,6 +1,7 @@
 // The recorded scenarios.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniSupport
 import Testing
 
 struct StoreScenario: Sendable, CustomTestStringConvertible {

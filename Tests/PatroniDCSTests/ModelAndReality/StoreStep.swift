@@ -1,7 +1,8 @@
 // A recorded scenario of the store: what its clients ask, one after the other, of the model and of a real etcd.
 
-import PatroniCore
+import PatroniClusterModel
 import PatroniPorts
+import PatroniSupport
 import Synchronization
 
 /// One thing that happens.

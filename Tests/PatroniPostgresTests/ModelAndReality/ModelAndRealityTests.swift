@@ -1,7 +1,7 @@
 // The simulator's PostgreSQL against the real one: the same steps, and after each the same is to be seen.
 
-import PatroniCore
 import PatroniPlatform
+import PatroniSupport
 import TestSupport
 import Testing
 

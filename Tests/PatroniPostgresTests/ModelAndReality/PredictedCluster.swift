@@ -1,7 +1,9 @@
 // The scenario in the model.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import PatroniSimulation
+import PatroniSupport
 
 struct PredictedCluster {
     private var fleet: ModelFleet

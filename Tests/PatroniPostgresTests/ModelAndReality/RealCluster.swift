@@ -1,9 +1,11 @@
 // The scenario with real servers.
 
 import Glibc
+import PatroniClusterModel
 import PatroniConfiguration
-import PatroniCore
+import PatroniHA
 import PatroniPlatform
+import PatroniSupport
 import Synchronization
 import Testing
 

@@ -1,6 +1,6 @@
 // A recorded scenario: steps that a cluster of three servers goes through, in the model and in reality.
 
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 /// One thing that is done to the servers `a`, `b` and `c`.

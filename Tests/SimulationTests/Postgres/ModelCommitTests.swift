@@ -1,8 +1,8 @@
 // Commits under synchronous rules: who is waited for, what is acknowledged, what is lost.
 
-import PatroniCore
 import Testing
 
+@testable import PatroniClusterModel
 @testable import PatroniSimulation
 
 @Suite struct ModelCommitTests {

@@ -1,6 +1,7 @@
 // The model PostgreSQL: streaming, promotion, divergence, stops.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
 import Testing
 
 @testable import PatroniPostgres

@@ -1,6 +1,6 @@
 // Logs that part and meet.
 
-import PatroniCore
+import PatroniClusterModel
 import Testing
 
 @testable import PatroniSimulation

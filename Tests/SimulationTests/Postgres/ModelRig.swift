@@ -1,6 +1,8 @@
 // A model cluster for tests: a clock to turn on, servers by letter.
 
-import PatroniCore
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
 import Testing
 
 @testable import PatroniSimulation

@@ -1,0 +1,143 @@
+// From raw keys to a cluster, the same for every store that keeps keys under a path.
+
+import PatroniSupport
+
+/// One key as a store returned it.
+package struct StoredKey: Sendable, Hashable {
+    package var value: String
+    package var version: KeyVersion
+    /// Lease or session the key hangs on.
+    package var session: String?
+
+    package init(value: String, version: KeyVersion, session: String? = nil) {
+        self.value = value
+        self.version = version
+        self.session = session
+    }
+}
+
+/// The keys below a cluster's path (DCS-001 to DCS-010).
+package enum ClusterKey {
+    package static let initialize = "initialize"
+    package static let configuration = "config"
+    package static let leader = "leader"
+    package static let members = "members/"
+    package static let status = "status"
+    package static let leaderOptime = "optime/leader"
+    package static let failover = "failover"
+    package static let sync = "sync"
+    package static let history = "history"
+    package static let failsafe = "failsafe"
+    /// Not one of Patroni's keys: the newest timeline that was given to a promotion (``TimelineClaim``).
+    package static let timeline = "timeline"
+    /// Not one of Patroni's keys either: the plan of a major upgrade.
+    package static let upgrade = "upgrade"
+    /// Nor is this one: the ``TakeoverList`` of an asynchronous cluster.
+    package static let successors = "successors"
+
+    package static func member(_ name: MemberName) -> String { members + name.text }
+}
+
+extension Cluster {
+    /// Reads `keys`, named relative to the cluster's path. Keys it doesn't know are passed over; malformed values end
+    /// as "absent" with a complaint, so that a broken value never stops a cluster.
+    package init(keys: [String: StoredKey]) {
+        var reader = ClusterReader()
+        self = reader.read(keys)
+    }
+}
+
+/// Reads the same cluster's keys again and again: what has not changed is not parsed anew. With many members that costs
+/// more than the rest of a turn's look.
+package struct ClusterReader: Sendable {
+    private var keys: [String: StoredKey] = [:]
+    private var cluster = Cluster()
+    /// By key.
+    private var complaints: [String: String] = [:]
+
+    package init() {}
+
+    package mutating func read(_ new: [String: StoredKey]) -> Cluster {
+        let known = complaints
+        let old = keys
+        keys = new
+        for key in old.keys where new[key] == nil { take(key, nil) }
+        for (key, stored) in new where old[key] != stored { take(key, stored) }
+        if complaints != known { cluster.complaints = complaints.sorted { $0.key < $1.key }.map(\.value) }
+        return cluster
+    }
+
+    private mutating func take(_ key: String, _ stored: StoredKey?) {
+        complaints[key] = nil
+        switch key {
+        case ClusterKey.initialize:
+            cluster.initialize = InitializeKey(stored: stored?.value)
+            if case .invalid(let text) = cluster.initialize {
+                complaints[key] = "initialize key holds no system identifier: \(text.prefix(40))"
+            }
+        case ClusterKey.configuration: takeConfiguration(stored)
+        case ClusterKey.leader:
+            cluster.leader = stored.flatMap { stored in
+                stored.value.isEmpty
+                    ? nil : Leader(name: MemberName(stored.value), version: stored.version, session: stored.session)
+            }
+        case ClusterKey.status, ClusterKey.leaderOptime: takeStatus()
+        case ClusterKey.failover:
+            cluster.failover = stored.flatMap { FailoverRequest(stored: $0.value, version: $0.version) }
+        case ClusterKey.sync: cluster.sync = SyncState(stored: stored?.value, version: stored?.version)
+        case ClusterKey.successors: cluster.successors = TakeoverList(stored: stored?.value, version: stored?.version)
+        case ClusterKey.history: cluster.history = stored.flatMap { TimelineHistory(stored: $0.value) }
+        case ClusterKey.timeline: cluster.claimedTimeline = stored.flatMap { Timeline(stored: $0.value) }
+        case ClusterKey.upgrade: cluster.upgrade = stored.flatMap { MajorUpgrade(stored: $0.value) }
+        case ClusterKey.failsafe: cluster.failsafe = stored.flatMap { Self.failsafe($0.value) }
+        default: if key.hasPrefix(ClusterKey.members) { takeMember(key, stored) }
+        }
+    }
+
+    /// Members older than 2.1.0 know only the second of the two keys.
+    private mutating func takeStatus() {
+        let stored = keys[ClusterKey.status]
+        cluster.status =
+            (stored ?? keys[ClusterKey.leaderOptime]).map { ClusterStatus(stored: $0.value) } ?? ClusterStatus()
+        let isUnreadable = stored != nil && stored?.value != "{}" && cluster.status == ClusterStatus()
+        complaints[ClusterKey.status] = isUnreadable ? "status key can't be read" : nil
+    }
+
+    private mutating func takeMember(_ key: String, _ stored: StoredKey?) {
+        let text = key.dropFirst(ClusterKey.members.count)
+        guard !text.isEmpty, !text.contains("/") else { return }
+        let name = MemberName(String(text))
+        let place = cluster.members.firstIndex { $0.name >= name } ?? cluster.members.endIndex
+        let isKnown = place < cluster.members.endIndex && cluster.members[place].name == name
+        guard let stored else {
+            if isKnown { cluster.members.remove(at: place) }
+            return
+        }
+        let member = Member(name: name, stored: stored.value)
+        if isKnown { cluster.members[place] = member } else { cluster.members.insert(member, at: place) }
+        if member.connectionURL == nil { complaints[key] = "members/\(name) has no readable conn_url" }
+    }
+
+    private mutating func takeConfiguration(_ stored: StoredKey?) {
+        cluster.configuration = nil
+        guard let stored else { return }
+        do throws(JSONError) {
+            if let values = try StoredConfiguration.values(of: stored.value) {
+                cluster.configuration = StoredConfiguration(values: values, version: stored.version)
+            } else {
+                complaints[ClusterKey.configuration] =
+                    "config key is not a JSON object: the last good configuration stays in force"
+            }
+        } catch {
+            complaints[ClusterKey.configuration] =
+                "config key is \(error): the last good configuration stays in force"
+        }
+    }
+
+    private static func failsafe(_ text: String) -> [MemberName: String]? {
+        guard let object = (try? JSON.parse(text))?.object else { return nil }
+        return Dictionary(
+            object.pairs.compactMap { pair in pair.value.string.map { (MemberName(pair.key), $0) } },
+            uniquingKeysWith: { $1 })
+    }
+}

@@ -1,0 +1,157 @@
+// The cluster as people see it: each member's role, state and lag. Shared by `GET /cluster` and patronictl.
+
+import PatroniSupport
+
+/// One row for each member, with maintenance mode and a scheduled switchover beside them.
+package struct ClusterPage: Sendable, Hashable {
+    package struct Row: Sendable, Hashable {
+        package var name: MemberName
+        package var role: Role
+        /// The replication state if there is one, except for the leader; empty when nothing is known (API-095).
+        package var state: String
+        package var apiURL: String?
+        package var endpoint: Endpoint?
+        package var timeline: Timeline?
+        package var pendingRestart: Bool
+        package var pendingRestartReason: JSONObject?
+        package var scheduledRestart: JSONObject?
+        package var tags: JSONObject
+        /// Only for people: `GET /cluster` stays as Patroni has it.
+        package var guards: String?
+        /// Nil for the leader.
+        package var progress: Progress?
+    }
+
+    package enum Role: String, Sendable, Hashable {
+        case leader
+        case standbyLeader = "standby_leader"
+        case syncStandby = "sync_standby"
+        case quorumStandby = "quorum_standby"
+        case replica
+    }
+
+    /// How far a member that doesn't lead is.
+    package struct Progress: Sendable, Hashable {
+        package var received: Distance
+        package var replayed: Distance
+        /// The larger of both, as the member reports it.
+        package var current: Distance
+    }
+
+    /// A position and how far it is behind the leader's last report.
+    package enum Distance: Sendable, Hashable {
+        case unknown
+        case known(LSN, lag: ByteCount)
+
+        init(_ position: LSN?, leader: LSN) {
+            guard let position, position != .zero else {
+                self = .unknown
+                return
+            }
+            self = .known(position, lag: position.lag(behind: leader))
+        }
+    }
+
+    package struct ScheduledSwitchover: Sendable, Hashable {
+        package var at: ScheduledTime
+        package var from: MemberName?
+        package var to: MemberName?
+    }
+
+    /// Sorted by name.
+    package var rows: [Row]
+    package var isPaused: Bool
+    package var scheduledSwitchover: ScheduledSwitchover?
+
+    package init(cluster: Cluster, settings: ClusterSettings) {
+        rows = cluster.members.map { Row($0, cluster, settings) }.sorted { $0.name < $1.name }
+        isPaused = settings.isPaused
+        scheduledSwitchover = cluster.failover.flatMap { request in
+            request.scheduledAt.map { ScheduledSwitchover(at: $0, from: request.leader, to: request.candidate) }
+        }
+    }
+
+    /// The page; with `scope` at its end as the REST API shows it (API-101). Guards are for people.
+    package func json(scope: String? = nil, withGuards: Bool = false) -> JSONObject {
+        var out: JSONObject = ["members": .array(rows.map { .object($0.json(withGuards: withGuards)) })]
+        if isPaused { out["pause"] = true }
+        if let scheduledSwitchover { out["scheduled_switchover"] = .object(scheduledSwitchover.json) }
+        out["scope"] = scope.map(JSON.string)
+        return out
+    }
+}
+
+extension ClusterPage.Row {
+    fileprivate init(_ member: Member, _ cluster: Cluster, _ settings: ClusterSettings) {
+        let leads = cluster.leader?.name == member.name
+        name = member.name
+        if leads {
+            role = settings.isStandbyCluster ? .standbyLeader : .leader
+        } else if settings.isSynchronous, cluster.sync.hasStandby(member.name) {
+            role = settings.synchronousMode == .quorum ? .quorumStandby : .syncStandby
+        } else {
+            role = .replica
+        }
+        let state = member.state?.rawValue ?? ""
+        self.state = role == .leader ? state : member.replicationState ?? state
+        apiURL = member.apiURL
+        endpoint = member.endpoint
+        timeline = member.timeline
+        pendingRestart = member.pendingRestart
+        pendingRestartReason = member.pendingRestartReason
+        scheduledRestart = member.scheduledRestart
+        tags = member.tags.values
+        guards = member.guards
+        let leader = cluster.status.position ?? .zero
+        progress =
+            leads
+            ? nil
+            : ClusterPage.Progress(
+                received: .init(member.receivedPosition, leader: leader),
+                replayed: .init(member.replayedPosition, leader: leader),
+                current: .init(member.position, leader: leader))
+    }
+
+    fileprivate func json(withGuards: Bool) -> JSONObject {
+        var out: JSONObject = [
+            "name": .string(name.text), "role": .string(role.rawValue), "state": .string(state),
+            "api_url": .init(apiURL),
+        ]
+        if let endpoint {
+            out["host"] = .string(endpoint.host)
+            out["port"] = .int(Int64(endpoint.port))
+        }
+        out["timeline"] = timeline.map { .int(Int64($0.rawValue)) }
+        if pendingRestart {
+            out["pending_restart"] = true
+            out["pending_restart_reason"] = pendingRestartReason.map(JSON.object)
+        }
+        out["scheduled_restart"] = scheduledRestart.map(JSON.object)
+        if !tags.isEmpty { out["tags"] = .object(tags) }
+        if withGuards { out["guards"] = guards.map(JSON.string) }
+        if let progress {
+            for (name, distance) in [
+                ("receive_", progress.received), ("replay_", progress.replayed), ("", progress.current),
+            ] {
+                switch distance {
+                case .unknown:
+                    out["\(name)lsn"] = "unknown"
+                    out["\(name)lag"] = "unknown"
+                case .known(let position, let lag):
+                    out["\(name)lag"] = .int(lag.bytes)
+                    out["\(name)lsn"] = .string(position.description)
+                }
+            }
+        }
+        return out
+    }
+}
+
+extension ClusterPage.ScheduledSwitchover {
+    fileprivate var json: JSONObject {
+        var out: JSONObject = ["at": .string(at.iso)]
+        out["from"] = from.map { .string($0.text) }
+        out["to"] = to.map { .string($0.text) }
+        return out
+    }
+}

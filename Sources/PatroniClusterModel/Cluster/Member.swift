@@ -1,0 +1,94 @@
+// One member as it stands in the store: `members/<name>`.
+
+import PatroniSupport
+
+/// What a member publishes about itself (DCS-012 to DCS-029).
+package struct Member: Sendable, Hashable, Codable {
+    package var name: MemberName
+    /// `postgres://host:port/database`.
+    package var connectionURL: String?
+    /// Where its REST API answers, `http(s)://host:port/patroni`.
+    package var apiURL: String?
+    /// Nil when the text is no known state.
+    package var state: MemberState?
+    package var role: MemberRole?
+    /// Patroni's version, as text.
+    package var version: String?
+    package var proxyURL: String?
+    /// The leader has been promoted and has not yet written its first checkpoint: pg_rewind must wait (DCS-018).
+    package var awaitsCheckpoint = false
+    package var tags = Tags()
+    package var pendingRestart = false
+    package var pendingRestartReason: JSONObject?
+    /// The position that counts: written on a primary, the larger of received and replayed on a standby.
+    package var position: LSN?
+    package var replayedPosition: LSN?
+    package var receivedPosition: LSN?
+    /// `streaming` or `in archive recovery`.
+    package var replicationState: String?
+    package var timeline: Timeline?
+    package var scheduledRestart: JSONObject?
+    /// This member has seen that the cluster is paused.
+    package var isPaused = false
+    /// What ends its PostgreSQL with the lease when its agent can't; Patroni has no such field.
+    package var guards: String?
+    /// What the member reports about a silent leader; nil: it takes no part in sealed failover.
+    package var sealing: SealingNotice?
+    /// The agent process that published this key; nil for Patroni and older builds.
+    package var instance: AgentInstance?
+    /// Another agent process with the same name, which has found this key.
+    package var contender: AgentInstance?
+    /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
+    package var upgradeProtocol: Int?
+
+    package init(name: MemberName) { self.name = name }
+
+    package var isRunning: Bool { state == .running }
+    package var mayLead: Bool { tags.mayLead }
+    package var endpoint: Endpoint? { connectionURL.flatMap(Endpoint.init(connectionURL:)) }
+}
+
+/// Where a PostgreSQL server listens.
+package struct Endpoint: Sendable, Hashable, Codable, CustomStringConvertible {
+    package var host: String
+    package var port: Int
+    package var database: String?
+
+    package init(host: String, port: Int, database: String? = nil) {
+        self.host = host
+        self.port = port
+        self.database = database
+    }
+
+    /// Reads `postgres://[user[:password]@]host[:port][/database][?…]`; the port defaults to 5432 (DCS-031).
+    package init?(connectionURL: String) {
+        guard let scheme = connectionURL.firstRange(of: "://") else { return nil }
+        var rest = connectionURL[scheme.upperBound...]
+        if let query = rest.firstIndex(of: "?") { rest = rest[..<query] }
+        if let slash = rest.firstIndex(of: "/") {
+            let name = rest[rest.index(after: slash)...]
+            database = name.isEmpty ? nil : String(name)
+            rest = rest[..<slash]
+        }
+        if let at = rest.lastIndex(of: "@") { rest = rest[rest.index(after: at)...] }
+        guard let split = Self.split(String(rest), defaultPort: 5432) else { return nil }
+        (host, port) = split
+    }
+
+    /// Splits `host[:port]` on the last colon, brackets around IPv6 removed (CFG-043).
+    package static func split(_ text: String, defaultPort: Int) -> (host: String, port: Int)? {
+        var host = Substring(text)
+        var port = defaultPort
+        if let colon = text.lastIndex(of: ":"), !text[colon...].contains("]"),
+            text[..<colon].hasSuffix("]") || !text[..<colon].contains(":")
+        {
+            guard let value = Int(text[text.index(after: colon)...]), (1...65535).contains(value) else { return nil }
+            host = text[..<colon]
+            port = value
+        }
+        if host.hasPrefix("["), host.hasSuffix("]") { host = host.dropFirst().dropLast() }
+        return host.isEmpty ? nil : (String(host), port)
+    }
+
+    package var description: String { (host.contains(":") ? "[\(host)]" : host) + ":\(port)" }
+}

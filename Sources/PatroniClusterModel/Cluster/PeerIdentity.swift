@@ -1,0 +1,71 @@
+// Which member of which cluster a request is for. An address is not an identity: it can be assigned to another host.
+
+import PatroniSupport
+
+/// Absent fields match anything, because Patroni and older builds send fewer of them.
+package struct PeerIdentity: Sendable, Hashable {
+    /// A request names its recipient in this header. A response that has it confirms that the recipient was checked.
+    package static let header = "patroni-recipient"
+
+    // Percent-encoded, as in the header.
+    private var scope: String?
+    private var name: String?
+    /// More than one during a major upgrade.
+    private var systemIdentifiers: Set<String>
+
+    package init(scope: String?, name: MemberName?, systemIdentifiers: [SystemIdentifier?] = []) {
+        self.scope = scope?.urlEscaped(keepingSlashes: false)
+        self.name = name?.text.urlEscaped(keepingSlashes: false)
+        self.systemIdentifiers = Set(systemIdentifiers.compactMap { $0?.text })
+    }
+
+    /// The identity in the body of `GET /patroni`.
+    package init(statusPage page: JSON) {
+        self.init(
+            scope: page["patroni"]?["scope"]?.string, name: page["patroni"]?["name"]?.string.map { MemberName($0) },
+            systemIdentifiers: [page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)])
+    }
+
+    package init(headerValue: String) {
+        self.init(scope: nil, name: nil)
+        for field in headerValue.split(separator: ";") {
+            let parts = field.split(separator: "=", maxSplits: 1)
+            guard parts.count == 2 else { continue }
+            switch parts[0] {
+            case "scope": scope = String(parts[1])
+            case "name": name = String(parts[1])
+            case "sysid": systemIdentifiers.insert(String(parts[1]))
+            default: break
+            }
+        }
+    }
+
+    package var headerValue: String {
+        let fields = [scope.map { "scope=\($0)" }, name.map { "name=\($0)" }].compactMap(\.self)
+        return (fields + systemIdentifiers.sorted().map { "sysid=\($0)" }).joined(separator: ";")
+    }
+
+    /// The identity of another member of the same cluster.
+    package func peer(named name: MemberName) -> PeerIdentity {
+        var peer = self
+        peer.name = name.text.urlEscaped(keepingSlashes: false)
+        return peer
+    }
+
+    /// The groups of a Citus cluster share their scope, but each has its own system identifier.
+    package var inAnyGroup: PeerIdentity {
+        var identity = self
+        identity.systemIdentifiers = []
+        return identity
+    }
+
+    /// Describes how `actual` differs from this expected identity, or returns nil if it does not.
+    package func mismatch(with actual: PeerIdentity) -> String? {
+        if let scope, let other = actual.scope, scope != other { return "cluster \"\(other)\", not \"\(scope)\"" }
+        if let name, let other = actual.name, name != other { return "member \"\(other)\", not \"\(name)\"" }
+        guard let own = systemIdentifiers.min(), let other = actual.systemIdentifiers.min(),
+            systemIdentifiers.isDisjoint(with: actual.systemIdentifiers)
+        else { return nil }
+        return "a database with system identifier \(other), not \(own)"
+    }
+}

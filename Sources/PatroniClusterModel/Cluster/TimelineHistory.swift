@@ -1,0 +1,90 @@
+// Where every timeline of the cluster ended, and the leader of the next one: `history`.
+
+import PatroniSupport
+
+/// Rows of the history key, oldest first (DCS-040).
+package struct TimelineHistory: Sendable, Hashable, Codable {
+    package struct Row: Sendable, Hashable, Codable {
+        /// The timeline that ended.
+        package var timeline: Timeline
+        /// Where it ended.
+        package var switchpoint: LSN
+        package var reason: String
+        /// ISO time of the promotion, as written.
+        package var time: String?
+        package var newLeader: MemberName?
+
+        package init(
+            timeline: Timeline, switchpoint: LSN, reason: String, time: String? = nil, newLeader: MemberName? = nil
+        ) {
+            self.timeline = timeline
+            self.switchpoint = switchpoint
+            self.reason = reason
+            self.time = time
+            self.newLeader = newLeader
+        }
+    }
+
+    package var rows: [Row]
+
+    package init(rows: [Row]) { self.rows = rows }
+
+    /// The timeline the cluster is on now (DCS-041).
+    package var current: Timeline { rows.last.map(\.timeline.next) ?? Timeline(1) }
+
+    /// Readers take the timeline after the last row's for the current one. So a row is added where numbers were left out.
+    package mutating func reach(_ timeline: Timeline) {
+        guard let last = rows.last, last.timeline.next < timeline else { return }
+        let before = Timeline(timeline.rawValue - 1)
+        let reason = "up to timeline \(before) no part of this history"
+        rows.append(
+            Row(
+                timeline: before, switchpoint: last.switchpoint, reason: reason, time: last.time,
+                newLeader: last.newLeader))
+    }
+
+    /// 0: all.
+    package mutating func keepNewest(_ count: Int) { if count > 0 { rows = rows.suffix(count) } }
+
+    package var json: JSON {
+        .array(
+            rows.map { row in
+                var out: [JSON] = [
+                    .int(Int64(row.timeline.rawValue)), .int(row.switchpoint.number), .string(row.reason),
+                ]
+                if let time = row.time {
+                    out.append(.string(time))
+                    if let leader = row.newLeader { out.append(.string(leader.text)) }
+                }
+                return .array(out)
+            })
+    }
+
+    /// Nil when the text is not an array; rows that can't be read are left out. Older rows have three or four columns (HA-418).
+    package init?(stored text: String) {
+        guard let parsed = try? JSON.parse(text), let array = parsed.array else { return nil }
+        rows = array.compactMap { entry in
+            guard let columns = entry.array, columns.count >= 3,
+                let timeline = columns[0].int.flatMap(Timeline.init(number:)),
+                let switchpoint = columns[1].int.flatMap(LSN.init(number:)), let reason = columns[2].string
+            else { return nil }
+            return Row(
+                timeline: timeline, switchpoint: switchpoint, reason: reason,
+                time: columns.count > 3 ? columns[3].string : nil,
+                newLeader: columns.count > 4 ? columns[4].string.map { MemberName($0) } : nil)
+        }
+    }
+
+    /// Reads PostgreSQL's own `<timeline>.history` file: columns timeline, switchpoint, reason.
+    package init(historyFile text: String) {
+        rows = text.splitAtLineFeeds().compactMap { line in
+            let columns = line.split(separator: "\t", maxSplits: 2)
+            guard columns.count >= 2, let timeline = UInt32(columns[0]), let switchpoint = LSN(columns[1]) else {
+                return nil
+            }
+            return Row(
+                timeline: Timeline(timeline), switchpoint: switchpoint,
+                reason: columns.count > 2 ? String(columns[2]) : "")
+        }
+    }
+}

@@ -1,0 +1,78 @@
+// The line protocol that carries decoded transactions from the decoder process through the REST API to patronictl.
+
+import PatroniSupport
+
+/// One line of the stream. A stream without ``end`` was interrupted.
+package enum LossEvent: Sendable, Hashable {
+    /// Statements that a session must execute before it replays transactions.
+    case setup([String])
+    /// The statements of this transaction follow as separate events.
+    case begin(LostTransaction)
+    /// Contains no control characters except tabs, which mark the line breaks for display.
+    case statement(String)
+    case commit
+    /// Something that was lost is missing from the stream.
+    case gap(String)
+    /// The decoder is still working.
+    case progress
+    case end
+
+    /// The line without its line feed. Statements are sent as they are, and all other events as JSON objects.
+    package var line: String {
+        switch self {
+        case .setup(let statements): JSON.object(["setup": .array(statements.map(JSON.string))]).text()
+        case .begin(let transaction): JSON.object(["begin": .object(transaction.header)]).text()
+        case .statement(let text): text
+        case .commit: #"{"commit":true}"#
+        case .gap(let reason): JSON.object(["gap": .string(reason)]).text()
+        case .progress: ""
+        case .end: #"{"end":true}"#
+        }
+    }
+
+    /// Returns nil for a line that this version does not understand.
+    init?(line: [UInt8]) {
+        guard line.first == UInt8(ascii: "{") else {
+            self = line.isEmpty ? .progress : .statement(String(decoding: line, as: UTF8.self))
+            return
+        }
+        guard let (name, value) = (try? JSON.parse(line))?.object?.pairs.first else { return nil }
+        switch (name, value) {
+        case ("setup", .array(let statements)): self = .setup(statements.compactMap(\.string))
+        case ("begin", _):
+            guard let transaction = LostTransaction(json: value) else { return nil }
+            self = .begin(transaction)
+        case ("commit", _): self = .commit
+        case ("gap", .string(let reason)): self = .gap(reason)
+        case ("end", _): self = .end
+        default: return nil
+        }
+    }
+}
+
+/// Splits a byte stream into events. An unterminated last line is never returned.
+package struct LossEventParser {
+    private var partial: [UInt8] = []
+    /// A line was not understood. No further events are returned.
+    package private(set) var hasFailed = false
+
+    package init() {}
+
+    package mutating func parse(_ bytes: [UInt8]) -> [LossEvent] {
+        var events: [LossEvent] = []
+        var start = 0
+        while !hasFailed, let end = Self.lineFeed(in: bytes, from: start) {
+            partial += bytes[start..<end]
+            if let event = LossEvent(line: partial) { events.append(event) } else { hasFailed = true }
+            (partial, start) = ([], end + 1)
+        }
+        if !hasFailed { partial += bytes[start...] }
+        return events
+    }
+
+    private static func lineFeed(in bytes: [UInt8], from start: Int) -> Int? {
+        var index = start
+        while index < bytes.count, bytes[index] != 0x0A { index += 1 }
+        return index < bytes.count ? index : nil
+    }
+}

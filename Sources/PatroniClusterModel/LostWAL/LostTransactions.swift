@@ -1,0 +1,216 @@
+// What a member had committed and the cluster has not: told of each end of WAL that was thrown away.
+
+import PatroniSupport
+
+/// One end of one member's WAL, from where the leader's history left it.
+package struct LostTail: Sendable, Hashable {
+    package var member: MemberName
+    /// When it was thrown away.
+    package var at: WallTime
+    package var systemIdentifier: SystemIdentifier?
+    /// PostgreSQL's major version.
+    package var version: Int?
+    /// The member's timelines, the newest first.
+    package var timelines: [Timeline] = []
+    /// The timeline that both have in common last.
+    package var timeline: Timeline
+    /// Where the leader's history leaves it.
+    package var fork: LSN
+    /// Where this member's WAL ended; nil: it could not be read.
+    package var end: LSN?
+    /// What was lost; nil: ``problems`` say why that is not known.
+    package var loss: Loss?
+    /// The folder with the WAL; nil: none was kept.
+    package var folder: String?
+    /// Where the kept WAL begins: as far before the fork as transactions reach that were open there.
+    package var begin: LSN?
+    /// What could not be read or kept, and why.
+    package var problems: [String] = []
+    /// The catalogue could be asked for the names of tables.
+    package var isNamed = true
+    /// The record of it survives the agent.
+    package var isWritten = true
+    /// Whether all WAL from the fork to its known end was read. Nil in records of earlier versions, which did not check.
+    package var isReadToEnd: Bool?
+    /// The data directory was created from a base backup, so the member was not the primary of timeline 1.
+    package var isClone = false
+
+    package init(member: MemberName, at: WallTime, timeline: Timeline, fork: LSN) {
+        (self.member, self.at, self.timeline, self.fork) = (member, at, timeline, fork)
+    }
+
+    /// Identifies the tail among those of its member.
+    package var id: String { "\(timeline.rawValue)-\(fork.rawValue)-\(at.microseconds)" }
+
+    /// Both speak of the same end of the same member's WAL.
+    package func isSame(as other: LostTail) -> Bool {
+        (systemIdentifier, timeline, fork) == (other.systemIdentifier, other.timeline, other.fork)
+    }
+}
+
+/// Transactions that no longer exist.
+package struct Loss: Sendable, Hashable {
+    package var transactions = 0
+    /// Transactions that changed definitions, rights or statistics only.
+    package var catalogueChanges = 0
+    /// Prepared, and neither committed nor rolled back.
+    package var prepared = 0
+    package var firstCommit: WallTime?
+    package var lastCommit: WallTime?
+    package var tables: [LostRows] = []
+
+    package init() {}
+
+    package var isNothing: Bool { transactions == 0 && catalogueChanges == 0 && prepared == 0 }
+    package var rows: Int { tables.reduce(0) { $0 + $1.inserted + $1.updated + $1.deleted } }
+}
+
+/// The lost changes of one table.
+package struct LostRows: Sendable, Hashable {
+    package var database: String
+    /// With its schema, quoted as SQL needs it; without a name in the catalogue the number of its file.
+    package var table: String
+    package var inserted = 0
+    package var updated = 0
+    package var deleted = 0
+    /// What else happened to the table.
+    package var fate: Fate?
+
+    package enum Fate: String, Sendable, Hashable {
+        /// The table was made by a lost transaction, so it is lost itself.
+        case made
+        case truncated
+        /// Its file went in a transaction that made others: by TRUNCATE, by what writes a table anew as VACUUM FULL does, or by DROP.
+        case replaced
+        /// The cluster still has it.
+        case dropped
+    }
+
+    package init(database: String, table: String) { (self.database, self.table) = (database, table) }
+}
+
+// MARK: as JSON
+
+extension LostTail {
+    package var json: JSONObject {
+        var out: JSONObject = [
+            "member": .string(member.text), "at": .string(at.iso8601()), "timeline": .int(Int64(timeline.rawValue)),
+            "fork": .string("\(fork)"), "end": end.map { .string("\($0)") } ?? .null,
+        ]
+        out["system_identifier"] = systemIdentifier.map { .string($0.text) } ?? .null
+        out["version"] = version.map { .int(Int64($0)) } ?? .null
+        out["timelines"] = .array(timelines.map { .int(Int64($0.rawValue)) })
+        out["lost"] = loss.map { .object($0.json) } ?? .null
+        out["wal"] = folder.map(JSON.string) ?? .null
+        out["wal_begin"] = begin.map { .string("\($0)") } ?? .null
+        out["named"] = .bool(isNamed)
+        out["read_to_end"] = isReadToEnd.map(JSON.bool)
+        out["clone"] = .bool(isClone)
+        out["id"] = .string(id)
+        out["problems"] = .array(problems.map(JSON.string))
+        return out
+    }
+
+    package init?(json: JSON?) {
+        guard let json, let member = json["member"]?.string, let at = json["at"]?.wallTime,
+            let timeline = json["timeline"]?.int.flatMap(Timeline.init(number:)),
+            let fork = json["fork"]?.string.flatMap({ LSN($0) })
+        else { return nil }
+        self.init(member: MemberName(member), at: at, timeline: timeline, fork: fork)
+        systemIdentifier = json["system_identifier"]?.string.flatMap { SystemIdentifier($0) }
+        version = json["version"]?.int.map { Int($0) }
+        timelines = json["timelines"]?.array?.compactMap { $0.int.flatMap(Timeline.init(number:)) } ?? []
+        end = json["end"]?.string.flatMap { LSN($0) }
+        loss = Loss(json: json["lost"])
+        folder = json["wal"]?.string
+        isNamed = json["named"] != false
+        isReadToEnd = json["read_to_end"].map { $0 == true }
+        isClone = json["clone"] == true
+        begin = json["wal_begin"]?.string.flatMap { LSN($0) }
+        problems = json["problems"]?.array?.compactMap(\.string) ?? []
+    }
+}
+
+extension Loss {
+    package var json: JSONObject {
+        [
+            "transactions": .int(Int64(transactions)), "rows": .int(Int64(rows)),
+            "catalogue_changes": .int(Int64(catalogueChanges)), "prepared": .int(Int64(prepared)),
+            "first_commit": firstCommit.map { .string($0.iso8601()) } ?? .null,
+            "last_commit": lastCommit.map { .string($0.iso8601()) } ?? .null,
+            "tables": .array(tables.map { .object($0.json) }),
+        ]
+    }
+
+    init?(json: JSON?) {
+        guard let json, let transactions = json["transactions"]?.int else { return nil }
+        self.transactions = Int(transactions)
+        catalogueChanges = Int(json["catalogue_changes"]?.int ?? 0)
+        prepared = Int(json["prepared"]?.int ?? 0)
+        firstCommit = json["first_commit"]?.wallTime
+        lastCommit = json["last_commit"]?.wallTime
+        tables = json["tables"]?.array?.compactMap { LostRows(json: $0) } ?? []
+    }
+}
+
+extension LostRows {
+    var json: JSONObject {
+        var out: JSONObject = [
+            "database": .string(database), "table": .string(table), "inserted": .int(Int64(inserted)),
+            "updated": .int(Int64(updated)), "deleted": .int(Int64(deleted)),
+        ]
+        if let fate { out["also"] = .string(fate.rawValue) }
+        return out
+    }
+
+    init?(json: JSON) {
+        guard let database = json["database"]?.string, let table = json["table"]?.string else { return nil }
+        self.init(database: database, table: table)
+        inserted = Int(json["inserted"]?.int ?? 0)
+        updated = Int(json["updated"]?.int ?? 0)
+        deleted = Int(json["deleted"]?.int ?? 0)
+        fate = json["also"]?.string.flatMap { Fate(rawValue: $0) }
+    }
+}
+
+// MARK: in words
+
+extension LostTail {
+    /// One sentence without its full stop.
+    package var sentence: String {
+        guard let loss else {
+            return "what \(member) had alone is not known: \(problems.first ?? "its WAL could not be read")"
+        }
+        if loss.isNothing { return "nothing was lost: \(member) had no transaction that the cluster lacks" }
+        return "\(member) had \(isReadToEnd == false ? "at least " : "")\(loss.summary) that the cluster lacks"
+    }
+}
+
+extension LostTail {
+    /// A line for each table, and for each thing that is not known.
+    package var lines: [String] { (loss?.tables.map { "\($0)" } ?? []) + problems }
+}
+
+extension LostRows: CustomStringConvertible {
+    /// `app: public.orders +3 ~1 -2`.
+    package var description: String {
+        let counts = [("+", inserted), ("~", updated), ("-", deleted)].filter { $0.1 != 0 }
+        return "\(database): \(table)".escapedForDisplay + counts.map { " \($0.0)\($0.1)" }.joined()
+            + (fate.map { ", \($0.rawValue)" } ?? "")
+    }
+}
+
+extension Loss {
+    /// `3 transactions with 5 rows`.
+    package var summary: String {
+        var parts: [String] = []
+        if transactions > 0 {
+            parts.append("\(Self.count(transactions, "transaction")) with \(Self.count(rows, "row"))")
+        }
+        if catalogueChanges > 0 { parts.append(Self.count(catalogueChanges, "change") + " of the catalogue") }
+        if prepared > 0 { parts.append(Self.count(prepared, "prepared transaction")) }
+        return parts.joined(separator: ", ")
+    }
+
+    private static func count(_ number: Int, _ word: String) -> String { "\(number) \(word)\(number == 1 ? "" : "s")" }
+}

@@ -1,0 +1,66 @@
+// What another member answered when asked directly (GET /patroni).
+
+import PatroniSupport
+
+/// One member's answer, or its silence.
+package struct PeerStatus: Sendable, Hashable, Codable {
+    package var name: MemberName
+    package var answer: PeerAnswer?
+
+    package init(name: MemberName, answer: PeerAnswer?) {
+        self.name = name
+        self.answer = answer
+    }
+
+    package var isReachable: Bool { answer != nil }
+}
+
+/// The parts of a status page that the rules look at (API-204).
+package struct PeerAnswer: Sendable, Hashable, Codable {
+    package var isInRecovery: Bool
+    /// Larger of received and replayed on a standby, written on a primary; nil when PostgreSQL doesn't run.
+    package var position: LSN?
+    package var timeline: Timeline?
+    package var tags: Tags
+    package var hasWatchdogFailed: Bool
+    package var dcsLastSeen: Int64
+    /// The member receives WAL, so its position may be another one in a moment.
+    package var isReceiving: Bool
+    /// Nil when the member didn't tell.
+    package var systemIdentifier: SystemIdentifier?
+    /// The leader that the member allows to continue in failsafe mode. Patroni and older builds do not report it.
+    package var failsafeLeader: MemberName?
+
+    package init(
+        isInRecovery: Bool, position: LSN?, timeline: Timeline?, tags: Tags = Tags(), hasWatchdogFailed: Bool = false,
+        dcsLastSeen: Int64 = 0, isReceiving: Bool = false
+    ) {
+        self.isInRecovery = isInRecovery
+        self.position = position
+        self.timeline = timeline
+        self.tags = tags
+        self.hasWatchdogFailed = hasWatchdogFailed
+        self.dcsLastSeen = dcsLastSeen
+        self.isReceiving = isReceiving
+    }
+
+    /// Reads another member's status page; `wal` is the name older versions use for `xlog` (API-190, API-204).
+    package init?(statusPage: JSON) {
+        guard let page = statusPage.object else { return nil }
+        let wal = (page["xlog"] ?? page["wal"])?.object
+        let written = wal?["location"]?.int
+        let role = page["role"]?.string.flatMap(MemberRole.init(word:))
+        let recovering = !((written ?? 0) != 0 || role == .primary)
+        let received = wal?["received_location"]?.int ?? 0
+        let replayed = wal?["replayed_location"]?.int ?? 0
+        isInRecovery = recovering
+        position = wal == nil ? nil : LSN(number: recovering ? max(received, replayed) : written ?? 0)
+        timeline = page["timeline"]?.int.flatMap(Timeline.init(number:))
+        tags = Tags(page["tags"]?.object ?? JSONObject())
+        hasWatchdogFailed = page["watchdog_failed"]?.bool ?? false
+        dcsLastSeen = page["dcs_last_seen"]?.int ?? 0
+        systemIdentifier = page["database_system_identifier"]?.string.flatMap(SystemIdentifier.init)
+        failsafeLeader = page["failsafe_leader"]?.string.map { MemberName($0) }
+        isReceiving = page["replication_state"]?.string == "streaming"
+    }
+}

@@ -1,0 +1,111 @@
+// What a member finds out before its cluster goes to a new major version of PostgreSQL, and how members tell it each other.
+
+import PatroniSupport
+
+/// One thing that was looked at before an upgrade.
+package struct UpgradeFinding: Sendable, Hashable {
+    package enum Weight: String, Sendable, Hashable, CaseIterable {
+        case fine = "ok"
+        /// The upgrade can begin, and the operator ought to know.
+        case notice
+        /// The upgrade would fail, or would damage something.
+        case obstacle
+    }
+
+    package var weight: Weight
+    package var text: String
+
+    package init(_ weight: Weight, _ text: String) {
+        self.weight = weight
+        self.text = text
+    }
+}
+
+/// What a member is asked before an upgrade (`POST /upgrade`).
+package struct UpgradeQuestion: Sendable, Hashable {
+    /// The new major version.
+    package var version: Int
+    /// Where the new programs are on all members; nil: each member finds them.
+    package var programs: String?
+
+    /// A rehearsal restores the schema twice, which takes long if it is large.
+    package static let rehearsalTimeout: Duration = .seconds(3600)
+
+    package init(version: Int, programs: String? = nil) {
+        self.version = version
+        self.programs = programs
+    }
+
+    /// Nil when the body makes no sense.
+    package init?(body: JSONObject) {
+        guard let number = body["version"]?.int, (1...999).contains(number) else { return nil }
+        version = Int(number)
+        programs = body["bin_dir"]?.string
+        if programs?.hasPrefix("/") == false { return nil }
+    }
+
+    package var json: JSONObject { ["version": .int(Int64(version)), "bin_dir": .init(programs)] }
+}
+
+/// A member's answer.
+package struct UpgradeReport: Sendable, Hashable {
+    package var findings: [UpgradeFinding]
+    /// The major version that the member has now.
+    package var oldVersion: Int?
+    /// The folder of the new programs on this member.
+    package var programs: String?
+    /// How long writes will be away, roughly; only a primary can tell.
+    package var pause: Duration?
+
+    /// Who streams from this member, by `application_name`.
+    package var receivers: [String] = []
+    /// Whether a replica can keep the old cluster while it copies the new one; nil on the primary.
+    package var hasSpaceForBothClusters: Bool?
+
+    package init(_ findings: [UpgradeFinding] = []) { self.findings = findings }
+
+    package var firstObstacle: String? { findings.first { $0.weight == .obstacle }?.text }
+    package var isPossible: Bool { firstObstacle == nil }
+
+    package mutating func note(_ weight: UpgradeFinding.Weight, _ text: String) {
+        findings.append(UpgradeFinding(weight, text))
+    }
+
+    package init?(json: JSON) {
+        guard let list = json["findings"]?.array else { return nil }
+        findings = list.compactMap { entry in
+            // A finding that this program can't weigh counts as an obstacle.
+            entry["text"]?.string.map { text in
+                UpgradeFinding(entry["weight"]?.string.flatMap(UpgradeFinding.Weight.init) ?? .obstacle, text)
+            }
+        }
+        oldVersion = json["old_version"]?.int.map { Int($0) }
+        programs = json["bin_dir"]?.string
+        pause = json["pause"]?.int.map { .seconds($0) }
+        receivers = json["receivers"]?.array?.compactMap(\.string) ?? []
+        hasSpaceForBothClusters = json["space_for_both"]?.bool
+    }
+
+    package var json: JSONObject {
+        [
+            "findings": .array(
+                findings.map { .object(["weight": .string($0.weight.rawValue), "text": .string($0.text)]) }),
+            "old_version": oldVersion.map { .int(Int64($0)) } ?? .null, "bin_dir": .init(programs),
+            "pause": pause.map { .int($0.wholeSeconds) } ?? .null, "receivers": .array(receivers.map { .string($0) }),
+            "space_for_both": hasSpaceForBothClusters.map { .bool($0) } ?? .null,
+        ]
+    }
+}
+
+/// What the leader knows once pg_upgrade has succeeded.
+package struct ConversionResult: Sendable, Hashable {
+    package var identifier: SystemIdentifier
+    /// The last timeline of the old cluster.
+    package var oldTimeline: Timeline
+    /// What the operator has to do afterwards.
+    package var advice: [String]
+
+    package init(identifier: SystemIdentifier, oldTimeline: Timeline, advice: [String]) {
+        (self.identifier, self.oldTimeline, self.advice) = (identifier, oldTimeline, advice)
+    }
+}

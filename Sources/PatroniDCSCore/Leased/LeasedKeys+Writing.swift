@@ -1,0 +1,52 @@
+// Writing: one transaction for each write. An outcome that can't be found out is reported as unknown.
+
+import PatroniClusterModel
+import PatroniSupport
+
+extension LeasedKeys {
+    /// Sends a write. When it is refused, but an earlier attempt of it may have been carried out, `found` decides by the key
+    /// as it is now.
+    func writing(
+        underSession: Bool = false, by deadline: Moment, _ make: (_ session: String?) -> KeyWrite,
+        found judge: (FoundKey?, _ session: String?) -> WriteOutcome = { _, _ in .conflict }
+    ) async -> WriteOutcome {
+        var hasRenewedSession = false
+        while true {
+            do throws(StoreFailure) {
+                let session = underSession ? try await self.session(by: deadline) : nil
+                switch try await send(make(session), by: deadline) {
+                case .done(let revision, _): return .written(KeyVersion(revision))
+                case .refused(let key, let wasRepeated):
+                    // Only this process writes under its session, so the key may be from an earlier attempt.
+                    return key == nil || wasRepeated || session != nil ? judge(key, session) : .conflict
+                case .sessionLost:
+                    self.session.lost()
+                    if hasRenewedSession {
+                        throw StoreFailure(.unavailable, "\(kind): the new session is lost already")
+                    }
+                    hasRenewedSession = true
+                }
+            } catch {
+                return .unknown(error)
+            }
+        }
+    }
+
+    func send(_ write: KeyWrite, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
+        let isUrgent = !isPatient || write.condition != .always
+        let written = try await server.write(write, isUrgent: isUrgent, by: deadline)
+        await followServer()
+        switch written {
+        case .done(let revision, let hasChanged): if hasChanged { view.expect(revision) }
+        // Another client was faster, so the copy is outdated (DCS-103).
+        case .refused: view.doubt()
+        case .sessionLost: break
+        }
+        return written
+    }
+
+    /// The stream moves along when another server is in use.
+    func followServer() async {
+        if watch != nil, await server.generation != watchGeneration { restartWatch() }
+    }
+}

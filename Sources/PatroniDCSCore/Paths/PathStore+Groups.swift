@@ -1,0 +1,18 @@
+// The groups of a Citus cluster, each in a folder of its own below the cluster's path.
+
+import PatroniClusterModel
+import PatroniPorts
+import PatroniSupport
+
+/// For a store whose own path has no group.
+extension PathStore: GroupStore {
+    package func readGroups(by deadline: Moment) async throws(StoreFailure) -> [Int: Cluster] {
+        var groups: [Int: [String: StoredKey]] = [:]
+        for (path, key) in try await backend.readAll(isNewest: true, by: deadline) {
+            let parts = path.split(separator: "/", maxSplits: 1)
+            guard parts.count == 2, let group = CitusGroup.number(parts[0]) else { continue }
+            groups[group, default: [:]][String(parts[1])] = key
+        }
+        return groups.mapValues { Cluster(keys: $0) }
+    }
+}

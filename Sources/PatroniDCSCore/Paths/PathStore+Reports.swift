@@ -1,0 +1,79 @@
+// The keys that are written all the time: a write that would change nothing is skipped (DCS-035, DCS-042, DCS-052).
+
+import PatroniClusterModel
+import PatroniSupport
+
+extension PathStore {
+    package func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
+        let key = ClusterKey.member(member)
+        do throws(StoreFailure) {
+            let session = try await backend.session(by: deadline)
+            if let published, published.value == value, let stored = known[key], stored.session == session,
+                stored.value == published.text
+            {
+                return .written(stored.version)
+            }
+            let text = value.text()
+            published = (value, text)
+            let outcome = await backend.put(key, text, underSession: true, if: .always, by: deadline)
+            fold(key, text, outcome, session: session)
+            return outcome
+        } catch {
+            return .unknown(error)
+        }
+    }
+
+    package func removeMember(by deadline: Moment) async -> WriteOutcome {
+        await delete(ClusterKey.member(member), deadline)
+    }
+
+    package func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome {
+        let merged = status.over(cluster.status)
+        if let stored = known[ClusterKey.status], cluster.status == merged { return .written(stored.version) }
+        if needsLegacyOptime, let position = merged.position {
+            let legacy = await put(ClusterKey.leaderOptime, String(position.number), if: .always, deadline)
+            if !legacy.isWritten { return legacy }
+        }
+        return await put(ClusterKey.status, merged.json.text(), if: .always, deadline)
+    }
+
+    package func writeHistory(
+        _ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment
+    ) async -> WriteOutcome {
+        await replace(ClusterKey.history, history.json.text(), over: last, deadline) { TimelineHistory(stored: $0) }
+    }
+
+    package func claimTimeline(
+        _ timeline: Timeline, after last: Timeline?, by deadline: Moment
+    ) async -> WriteOutcome {
+        await replace(ClusterKey.timeline, String(timeline.rawValue), over: last, deadline) { Timeline(stored: $0) }
+    }
+
+    package func writeUpgrade(
+        _ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment
+    ) async -> WriteOutcome {
+        await replace(ClusterKey.upgrade, plan.json.text(), over: last, deadline) { MajorUpgrade(stored: $0) }
+    }
+
+    /// Writes only if the stored value is the one that the caller knew: this store may have read newer ones since.
+    private func replace<Value: Equatable>(
+        _ key: String, _ text: String, over last: Value?, _ deadline: Moment, reading: (String) -> Value?
+    ) async -> WriteOutcome {
+        let stored = known[key]
+        guard stored.flatMap({ reading($0.value) }) == last else { return .conflict }
+        return await put(key, text, if: stored.map { .version($0.version) } ?? .absent, deadline)
+    }
+
+    package func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome {
+        if let stored = known[ClusterKey.failsafe], cluster.failsafe == members { return .written(stored.version) }
+        return await put(ClusterKey.failsafe, FailsafeMap.json(members).text(), if: .always, deadline)
+    }
+
+    /// Members older than 2.1.0 read `optime/leader` only (DCS-006).
+    var needsLegacyOptime: Bool {
+        cluster.members.contains { member in
+            guard let version = member.version?.utf8 else { return false }
+            return version.starts(with: "1.".utf8) || version.starts(with: "2.0".utf8)
+        }
+    }
+}

@@ -1,0 +1,183 @@
+// A ConfigurationStore over any backend of keys: Patroni's paths and JSON, without writes that change nothing.
+
+import PatroniClusterModel
+import PatroniPorts
+import PatroniSupport
+
+/// One cluster's keys as one member sees them.
+package actor PathStore: ConfigurationStore {
+    package nonisolated let kind: String
+    package nonisolated let abilities: StoreAbilities
+    package nonisolated let changes: AsyncStream<StoreChange>
+    let member: MemberName
+    package nonisolated let backend: any KeyBackend
+    /// The last view with our own writes in it: shows which writes would change nothing.
+    var known: [String: StoredKey] = [:]
+    private var reader = ClusterReader()
+    /// This member's key as it was last written, kept for a cheap comparison.
+    var published: (value: JSONObject, text: String)?
+
+    package init(_ backend: any KeyBackend, member: MemberName) {
+        self.backend = backend
+        self.member = member
+        kind = backend.kind
+        abilities = backend.abilities
+        changes = backend.changes
+    }
+
+    package func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+        known = try await backend.readAll(isNewest: false, by: deadline)
+        return cluster
+    }
+
+    package func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+        known = try await backend.readAll(isNewest: true, by: deadline)
+        return cluster
+    }
+
+    /// The last view as a cluster, our own writes included.
+    var cluster: Cluster { reader.read(known) }
+
+    // MARK: the leader key
+
+    package func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer {
+        await backend.acquireLeader(member.text, by: deadline)
+    }
+
+    package func renewLeader(reporting _: ClusterStatus?, by deadline: Moment) async -> LeaderKeyAnswer {
+        await backend.renewLeader(member.text, by: deadline)
+    }
+
+    package func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
+        var keys: [(key: String, value: String)] = []
+        if let position {
+            let status = ClusterStatus(position: position).over(cluster.status)
+            keys.append((ClusterKey.status, status.json.text()))
+            if needsLegacyOptime { keys.append((ClusterKey.leaderOptime, String(position.number))) }
+        }
+        let outcome = await backend.releaseLeader(member.text, writing: keys, by: deadline)
+        if outcome.isWritten {
+            known[ClusterKey.leader] = nil
+            for (key, value) in keys { fold(key, value, outcome) }
+        }
+        return outcome
+    }
+
+    package func takeOver(
+        _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        await takeOver(from: nil, ClusterKey.sync, sync.json, version, deadline)
+    }
+
+    package func succeed(
+        _ leader: MemberName, writing successors: TakeoverList, ifVersion version: KeyVersion, by deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        await takeOver(from: leader, ClusterKey.successors, successors.json, version, deadline)
+    }
+
+    private func takeOver(
+        from holder: MemberName?, _ key: String, _ value: JSONObject, _ version: KeyVersion, _ deadline: Moment
+    ) async -> LeaderKeyAnswer {
+        let answer = await backend.takeOver(
+            member.text, from: holder?.text, writing: key, value.text(), ifVersion: version, by: deadline)
+        // The next read shows which versions they have now.
+        (known[key], known[ClusterKey.leader]) = (nil, nil)
+        return answer
+    }
+
+    // MARK: compare-and-swap
+
+    package func writeFailover(
+        _ request: FailoverRequest?, ifVersion version: KeyVersion?, by deadline: Moment
+    ) async -> WriteOutcome {
+        await put(ClusterKey.failover, (request?.json ?? [:]).text(), if: version.map(WriteCondition.version), deadline)
+    }
+
+    package func writeConfiguration(
+        _ values: JSONObject, ifVersion version: KeyVersion?, by deadline: Moment
+    ) async -> WriteOutcome {
+        await put(ClusterKey.configuration, values.text(), if: version.map(WriteCondition.version), deadline)
+    }
+
+    package func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
+        let unreadable = known[ClusterKey.configuration].flatMap { key in
+            StoredConfiguration.isReadable(key.value) ? nil : key.version
+        }
+        return await put(
+            ClusterKey.configuration, values.text(), if: unreadable.map(WriteCondition.version) ?? .absent, deadline)
+    }
+
+    package func writeSync(_ state: SyncState, ifVersion version: KeyVersion?, by deadline: Moment) async
+        -> WriteOutcome
+    {
+        await put(ClusterKey.sync, state.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
+    }
+
+    package func writeSuccessors(_ list: TakeoverList, ifVersion version: KeyVersion?, by deadline: Moment) async
+        -> WriteOutcome
+    {
+        let key = ClusterKey.successors
+        let isCurrent = version != nil && (known[key]?.version ?? version) == version
+        let outcome = await put(key, list.json.text(), if: version.map(WriteCondition.version) ?? .absent, deadline)
+        // An etcd that has exceeded its quota still deletes keys, but older versions reject every transaction. Deleting the list
+        // invalidates its version, as a write would. The delete is unconditional, so it proves nothing: the caller has to read
+        // the list again and confirm the leader lock, which a takeover would have changed in the same transaction.
+        guard isCurrent, case .unknown(let failure) = outcome, failure.explanation.contains("database space exceeded"),
+            backend.abilities.contains(.transactions), await delete(key, deadline).isWritten
+        else { return outcome }
+        return .conflict
+    }
+
+    // MARK: the initialize key
+
+    package func claimInitialize(by deadline: Moment) async -> WriteOutcome {
+        await backend.claimInitialize(by: deadline)
+    }
+
+    package func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {
+        await put(ClusterKey.initialize, identifier.text, if: .always, deadline)
+    }
+
+    package func cancelInitialize(by deadline: Moment) async -> WriteOutcome {
+        await delete(ClusterKey.initialize, deadline)
+    }
+
+    package func deleteCluster(by deadline: Moment) async -> WriteOutcome {
+        let outcome = await backend.deleteAll(by: deadline)
+        known = [:]
+        return outcome
+    }
+
+    // MARK: life
+
+    package func use(_ timings: StoreTimings) async { await backend.use(timings) }
+
+    package func close() async { await backend.close() }
+
+    // MARK: helpers
+
+    package func put(
+        _ key: String, _ value: String, if condition: WriteCondition?, _ deadline: Moment
+    ) async -> WriteOutcome {
+        let outcome = await backend.put(key, value, underSession: false, if: condition ?? .always, by: deadline)
+        fold(key, value, outcome)
+        return outcome
+    }
+
+    func delete(_ key: String, _ deadline: Moment) async -> WriteOutcome {
+        let outcome = await backend.delete(key, by: deadline)
+        if outcome.isWritten || outcome.isUnknown { known[key] = nil }
+        return outcome
+    }
+
+    /// A write with an unknown outcome is forgotten, so that no later write is skipped because of it.
+    func fold(_ key: String, _ value: String, _ outcome: WriteOutcome, session: String? = nil) {
+        switch outcome {
+        case .written(let version):
+            known[key] = StoredKey(
+                value: value, version: version ?? known[key]?.version ?? KeyVersion(0), session: session)
+        case .conflict: break
+        case .unknown: known[key] = nil
+        }
+    }
+}

@@ -1,0 +1,38 @@
+// Causes that a member reports about itself: a full volume, a deliberate replay delay, a base backup that keeps failing.
+
+import PatroniClusterModel
+import PatroniSupport
+
+extension Assessment {
+    /// The directory of this member whose volume is full.
+    func fullVolume(of name: MemberName) -> String? { facts.answers[name]?.why?["full_volume"]?.string }
+
+    /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
+    func applyDelay(of name: MemberName) -> String? { facts.answers[name]?.why?["apply_delay"]?.string }
+
+    func fullVolumeTrouble(of name: MemberName) -> Trouble? {
+        fullVolume(of: name).map { path in
+            Trouble(
+                brief: "volume is full", says: "The volume of \"\(path)\" on \(name) is full.",
+                todo: "Free up space or enlarge the volume, but delete nothing in the data directory.", isGrave: true)
+        }
+    }
+
+    /// One line for each delayed replica, so that its lag is not mistaken for a fault.
+    var delayNotes: [String] {
+        members.filter { !$0.leads }.compactMap { member in
+            applyDelay(of: member.name).map { "\(member.name) is a delayed replica (recovery_min_apply_delay = \($0))" }
+        }
+    }
+
+    /// A failed base backup is retried forever, so the member's state alone suggests progress.
+    func cloneTrouble(of name: MemberName) -> Trouble? {
+        guard let reason = facts.answers[name]?.why?["clone_failure"]?.string else { return nil }
+        let todo =
+            reason.contains("checksum")
+            ? "The source has a damaged data page, and its server log names the file. Repair the page, or switch over to a healthy replica. Do not reinitialize any other replica."
+            : "Fix the error. The agent retries automatically."
+        return Trouble(
+            brief: "clone fails", says: "\(name) could not be cloned: \(reason).", todo: todo, isGrave: true)
+    }
+}

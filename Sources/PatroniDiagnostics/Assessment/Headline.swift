@@ -1,0 +1,252 @@
+// The first lines of `patronictl top` and of the dashboard: do writes work, who leads, what to do.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+package struct Headline: Sendable, Hashable {
+    package enum Level: String, Sendable { case good, warning, bad, unknown }
+
+    package var level: Level
+    package var says: String
+    package var todo: String
+    /// Each names one thing to mend or to know.
+    package var items: [String]
+    /// `todo` ends in "when the lease ends", without a full stop, so that the time left can follow.
+    package var waitsForLease: Bool
+
+    init(_ level: Level, _ says: String, _ todo: String, items: [String] = [], waitsForLease: Bool = false) {
+        self.level = level
+        self.says = says
+        self.todo = todo
+        self.items = items
+        self.waitsForLease = waitsForLease
+    }
+
+    package var json: JSONObject {
+        [
+            "level": .string(level.rawValue), "says": .string(says), "todo": .string(todo),
+            "items": .array(items.map(JSON.string)), "waits_for_lease": .bool(waitsForLease),
+        ]
+    }
+}
+
+/// A situation of a cluster and what is said of it.
+struct HeadlineRule: Sendable {
+    let name: String
+    let say: @Sendable (Assessment) -> Headline?
+
+    init(_ name: String, _ say: @escaping @Sendable (Assessment) -> Headline?) {
+        self.name = name
+        self.say = say
+    }
+}
+
+extension Assessment {
+    package var headline: Headline {
+        for rule in Self.rules { if let headline = rule.say(self) { return besideEtcd(headline) } }
+        return Headline(.unknown, "Whether writes work is not known.", "Ask patronictl why.")
+    }
+
+    /// For texts that are read once: with the time that is left. Where the leader has not told when it last renewed its lease, that
+    /// may have been a moment ago.
+    package func headline(at now: WallTime) -> Headline {
+        var headline = self.headline
+        guard headline.waitsForLease else { return headline }
+        let left = facts.lease.map { $0.ends - now } ?? settings.ttl
+        headline.todo += left > .zero ? ", in \(left.secondsRoundedUp) s at the latest." : ": any moment now."
+        headline.waitsForLease = false
+        return headline
+    }
+
+    /// From top to bottom; the first that matches speaks. What stands in the way of writes comes before what threatens them.
+    static let rules: [HeadlineRule] =
+        [
+            HeadlineRule("nothing-known") { now in now.members.isEmpty ? now.nothingKnown : nil },
+            HeadlineRule("no-agent-answers") { now in now.answering.isEmpty ? now.noAgentAnswers : nil },
+            HeadlineRule("store-is-gone") { now in now.isStoreGone ? now.withoutStore : nil },
+            HeadlineRule("major-upgrade-stalled") { now in
+                guard let plan = now.facts.cluster.upgrade, plan.step == .open, plan.problem != nil else { return nil }
+                return Headline(
+                    .bad, "Writes are unavailable. The upgrade to PostgreSQL \(plan.version) is stalled.",
+                    "Correct the cause on that node, and the upgrade continues.", items: [plan.text])
+            },
+            HeadlineRule("nobody-leads") { now in now.leader == nil ? now.withoutLeader : nil },
+            HeadlineRule("major-upgrade") { now in
+                guard let plan = now.facts.cluster.upgrade, plan.isUnderway else { return nil }
+                if !plan.isAway, now.facts.answers.values.contains(where: { $0.writes?.isBlocked == true }) {
+                    return nil
+                }
+                let writes = plan.isAway ? "Writes wait" : "Writes work"
+                return Headline(
+                    plan.isAway ? .bad : .warning, "\(writes). The cluster is going to PostgreSQL \(plan.version).",
+                    "\(plan.text). patronictl upgrade --continue tells how it gets on.")
+            },
+        ] + leaderRules + writeRules + warningRules
+
+    // MARK: shared by the rules
+
+    var answering: [Member] { members.filter { !$0.isSilent && facts.answers[$0.name]?.page != nil } }
+    /// How long an agent may have heard nothing of the store while that is well.
+    private var storePatience: Duration { settings.loopWait + settings.retryTimeout }
+
+    /// Patroni doesn't report its clock, so what it says about the store counts only where the observer can't read it either.
+    func missesStore(_ member: Member) -> Bool {
+        guard let answer = facts.answers[member.name] else { return false }
+        if answer.goesOnWithoutStore { return true }
+        guard let seen = answer.storeSeen, answer.why != nil || facts.storeTrouble != nil else { return false }
+        return facts.at - seen > storePatience
+    }
+
+    /// Members that lose the leader while the observer can't read the store either have lost it to the store's silence.
+    private var isStoreGone: Bool {
+        !answering.isEmpty && (answering.allSatisfy(missesStore) || facts.storeTrouble != nil && leader == nil)
+    }
+
+    var candidateNames: String {
+        candidates.count > 4 ? "One of \(candidates.count) replicas" : candidates.map(\.name.text).listed("or")
+    }
+
+    private var storeItems: [String] { facts.storeTrouble.map { [$0] } ?? [] }
+
+    // MARK: the store or the agents are gone
+
+    private var nothingKnown: Headline {
+        guard facts.storeTrouble != nil else {
+            return Headline(
+                .unknown, "The store knows no member of \(facts.scope).",
+                "Is that the cluster's name (scope), and does patroni run?")
+        }
+        return Headline(
+            .unknown, "Whether writes work is not known: the store does not answer.",
+            "Bring the store back. Asking again.", items: storeItems)
+    }
+
+    private var noAgentAnswers: Headline {
+        // Without the store the observer may know a single member of many.
+        let only = members.count == 1 ? members.first?.name : nil
+        let silent =
+            only.map { facts.storeTrouble == nil ? "\($0) does not answer" : "Neither the store nor \($0) answers" }
+            ?? "None of the \(members.count) agents answers"
+        let says = "Whether writes work is not known. \(silent)."
+        let store =
+            facts.storeTrouble == nil
+            ? leader.map { "The store still names \($0.name) as the leader." } ?? "The store names no leader."
+            : only == nil
+                ? "The store does not answer either: is this machine cut off?" : "Is this machine cut off?"
+        return Headline(
+            .unknown, says, "\(store) Look at the members: are their machines up, does patroni run there?",
+            items: storeItems)
+    }
+
+    private var withoutStore: Headline {
+        let bring = "Bring the store back"
+        guard let writer = answering.first(where: { facts.answers[$0.name]?.takesWrites == true }) else {
+            let readable = answering.filter { facts.answers[$0.name]?.page?["state"] == "running" }.map(\.name.text)
+            let reads = readable.isEmpty ? "" : " Reads work on \(readable.listed("and"))."
+            if settings.isStandbyCluster {
+                return Headline(
+                    .warning, "The store does not answer. This standby cluster goes on receiving.\(reads)",
+                    "\(bring): until then no other member can take over.", items: storeItems)
+            }
+            let silent = members.filter { facts.answers[$0.name]?.page == nil }.map(\.name.text)
+            if !silent.isEmpty {
+                return Headline(
+                    .unknown,
+                    "Whether writes work is not known. Neither the store nor \(silent.listed("or")) answers.\(reads)",
+                    "Is this machine cut off? Then \(silent.listed("or")) may lead on the other side. If not, bring the store back.",
+                    items: storeItems)
+            }
+            return Headline(
+                .bad, "The store does not answer, so writes don't work.\(reads)",
+                "\(bring): a leader is elected as soon as it answers.", items: storeItems)
+        }
+        for rule in Self.writeRules {
+            guard var headline = rule.say(self) else { continue }
+            headline.items.append("The store does not answer either" + (facts.storeTrouble.map { ": \($0)" } ?? "."))
+            return headline
+        }
+        if facts.answers[writer.name]?.goesOnWithoutStore == true {
+            return Headline(
+                .warning, "The store does not answer. \(writer.name) takes writes all the same, as all members agree.",
+                "\(bring): until then no other member can take over, and writes stop when one of them falls silent.",
+                items: storeItems)
+        }
+        return Headline(
+            .warning, "The store does not answer. \(writer.name) still takes writes.",
+            "\(bring): writes stop when the lease ends", items: storeItems, waitsForLease: true)
+    }
+
+    // MARK: no member leads
+
+    private var withoutLeader: Headline {
+        let says = "Writes don't work. No member leads."
+        if settings.isPaused, let primary = obstacles.first(where: { $0.word == Obstacle.primaryWithoutKey.word })?.name
+        {
+            return Headline(
+                .bad, "\(primary) is running as a primary without the leader lock.",
+                "Restore the connection between \(primary) and the DCS, or stop its PostgreSQL. "
+                    + "A failover before that causes split-brain.")
+        }
+        if settings.isPaused {
+            return Headline(
+                .bad, says,
+                "Maintenance mode is on, so no member takes over. Choose a leader\(key("s", "failover")), or end it\(key("p", "resume"))."
+            )
+        }
+        let against = obstacles
+        if !against.isEmpty, against.allSatisfy({ $0.word == "no_data" }), against.count >= members.count {
+            return Headline(
+                .bad, "Writes don't work. No member has data, but the store remembers the cluster.",
+                "Restore a backup, or begin a new, empty cluster: patronictl remove \(facts.scope), then restart the agents."
+            )
+        }
+        let able = answering.filter { member in
+            member.trouble?.isGrave != true && facts.cluster.member(member.name)?.mayLead != false
+                && !against.contains { $0.name == member.name && !Self.passingObstacles.contains($0.word) }
+        }
+        if able.isEmpty {
+            let items = against.isEmpty ? members.map(reasonNotToLead) : against.map(reason)
+            return Headline(.bad, says, "No member can take over. Mend one of these:", items: items)
+        }
+        let failures = failedPromotions
+        if !failures.isEmpty { return Headline(.bad, says, Self.afterFailedPromotion, items: failures) }
+        return Headline(
+            .bad, says,
+            "Wait: \(able.map(\.name.text).listed("or")) takes over, usually within \(settings.loopWait.spoken).",
+            items: against.map(reason))
+    }
+
+    /// PostgreSQL's own words, where it can't start: the obstacle only says that it doesn't run.
+    private func reason(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
+        guard ["not_running", "starting", "busy"].contains(obstacle.word), failure(of: obstacle.name) != nil,
+            let trouble = members.first(where: { $0.name == obstacle.name })?.trouble
+        else { return obstacle.text }
+        return trouble.says
+    }
+
+    private func reasonNotToLead(_ member: Member) -> String {
+        if let trouble = member.trouble { return trouble.says }
+        return "\(member.name) may not lead (nofailover or failover_priority: 0)."
+    }
+
+    /// Words of ``Obstacle`` for what ends by itself within seconds.
+    private static let passingObstacles: Set<String> = [
+        "backing_off", "busy", "lost_race", "not_asked", "settling_down", "starting", "undecided",
+    ]
+
+    /// What prevents each member from leading: by its own account, or else by the answer that covers the most members.
+    private var obstacles: [(name: MemberName, word: String, text: String)] {
+        let views = facts.answers.sorted { $0.key < $1.key }.compactMap { name, answer in
+            answer.why?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }
+        }
+        return (views.max { $0.rows.count < $1.rows.count }?.rows ?? []).compactMap { row in
+            let own = views.first { $0.name.text == row["name"]?.string }?.rows.first { $0["name"] == row["name"] }
+            let entry = own ?? row
+            guard let name = entry["name"]?.string, let word = entry["obstacle"]?.string,
+                let text = entry["text"]?.string
+            else { return nil }
+            return (MemberName(name), word, text)
+        }
+    }
+}

@@ -1,0 +1,76 @@
+// How a member became the primary, or why it did not: the steps of one promotion, written down.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+/// Everything a ``Promotion`` was told, and everything it answered.
+package struct PromotionRecord: Sendable, Hashable, Codable {
+    package var began: Moment
+    package var beganAt: WallTime
+    package var steps: [Step] = []
+
+    package struct Step: Sendable, Hashable, Codable {
+        package var step: Promotion.Step
+        package var event: Promotion.Event
+        package var began: Moment
+        package var took: Duration
+
+        package init(_ step: Promotion.Step, _ event: Promotion.Event, began: Moment, took: Duration) {
+            self.step = step
+            self.event = event
+            self.began = began
+            self.took = took
+        }
+    }
+
+    package init(at now: Moment, _ wallTime: WallTime) {
+        began = now
+        beganAt = wallTime
+    }
+
+    package mutating func note(_ step: Step) { steps.append(step) }
+
+    /// The first step that would be another one today, from 1; nil when all are the same.
+    package func replay() -> Int? {
+        var promotion = Promotion()
+        for (index, step) in steps.enumerated() {
+            if promotion.next() != step.step { return index + 1 }
+            promotion.learn(step.event)
+        }
+        return nil
+    }
+
+    /// The steps and obstacles worth telling. Steps that succeeded at once are left out.
+    package var lines: [Story.Line] {
+        steps.compactMap { step in
+            guard let text = words(step) else { return nil }
+            return Story.Line(at: beganAt + (step.began - began), text: text, took: step.took)
+        }
+    }
+
+    private func words(_ step: Step) -> String? {
+        switch step.event {
+        case .guardsArmed, .namesSet, .paused, .serverStopped: nil
+        case .scriptEnded: step.took >= .milliseconds(10) ? "pre_promote has ended" : nil
+        case .guardsMissing(let why): "no promotion: \(why)"
+        case .scriptFailed(let why): "no promotion, pre_promote failed: \(why)"
+        case .nobodyHasLed: "no other member has led since the members were asked"
+        case .somebodyHasLed(let change): "no promotion, another member has led since the members were asked: \(change)"
+        case .storeSilent(let failure): "no promotion yet, the store does not answer: \(failure)"
+        case .syncWritten(.written, _): "/sync names us as the leader"
+        case .syncWritten(.conflict, _): "no promotion yet, /sync has changed meanwhile"
+        case .syncWritten(.unknown(let failure), _): "no promotion yet, /sync may not be written: \(failure)"
+        case .namesNotSet(let why): "synchronous_standby_names could not be set: \(why)"
+        case .timelineClaimed(let claim):
+            claim.skipped.isEmpty
+                ? nil : "begins timeline \(claim.new): those in between were given to other promotions"
+        case .timelineNotClaimed(let why): "no promotion yet, the new timeline has no number: \(why)"
+        case .promoted: "PostgreSQL accepts writes"
+        case .promotionFailed(let why, _): "PostgreSQL was not promoted: \(why)"
+        case .serverNotStopped(let why): "PostgreSQL could not be stopped either: \(why)"
+        case .keyReleased: "gave the leader key away"
+        case .refused(let why): "no promotion: \(why)"
+        }
+    }
+}

@@ -1,0 +1,22 @@
+// Removes the dynamic configuration, which can contain secrets, from a recorded observation.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+extension Redaction {
+    /// Rules only look at whether the cluster has a configuration: its contents reach them as settings.
+    static func observation(_ observation: Observation) -> Observation {
+        var copy = observation
+        if case .cluster(let cluster) = copy.store { copy.store = .cluster(withoutConfiguration(cluster)) }
+        copy.lastClusterWithLeader = copy.lastClusterWithLeader.map(withoutConfiguration)
+        return copy
+    }
+
+    private static func withoutConfiguration(_ cluster: Cluster) -> Cluster {
+        var copy = cluster
+        copy.configuration?.values = [:]
+        for index in copy.members.indices { copy.members[index].pendingRestartReason = nil }
+        return copy
+    }
+}

@@ -1,0 +1,140 @@
+// One turn written down: what was seen, what was asked and done, what came of it, and by which rules.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+/// Everything the rules were told in one turn, and everything they answered. Fed back, it gives the same decisions.
+package struct TurnRecord: Sendable, Hashable, Codable {
+    package var observation: Observation
+    /// The member's memory before this turn.
+    package var memory: Memory
+    package var steps: [Step]
+    package var took: Duration
+    /// When the leader key was last seen to be held.
+    package var leaderLastSeen: Moment?
+
+    /// One answer of the rules; a settled one has nothing to learn.
+    package struct Step: Sendable, Hashable, Codable {
+        package var verdict: Verdict
+        package var learned: Learned?
+        package var began: Moment
+        package var took: Duration
+
+        package init(verdict: Verdict, learned: Learned? = nil, began: Moment, took: Duration = .zero) {
+            self.verdict = verdict
+            self.learned = learned
+            self.began = began
+            self.took = took
+        }
+    }
+
+    package init(
+        observation: Observation, memory: Memory, steps: [Step], took: Duration = .zero, leaderLastSeen: Moment? = nil
+    ) {
+        self.observation = observation
+        self.memory = memory
+        self.steps = steps
+        self.took = took
+        self.leaderLastSeen = leaderLastSeen
+    }
+
+    /// When the observation was complete.
+    package var began: Moment { observation.now }
+
+    /// Wall time of a moment near this turn.
+    package func wallTime(of moment: Moment) -> WallTime { observation.wallTime + (moment - observation.now) }
+
+    /// How the turn ended.
+    package var end: Verdict? { steps.last?.verdict }
+
+    package var cluster: Cluster? { if case .cluster(let cluster) = observation.store { cluster } else { nil } }
+
+    /// Everything that was done but renewing the key.
+    package var deeds: [Action] {
+        steps.compactMap { step in
+            if case .act(let action, _) = step.verdict.decision, action != .renewLeaderKey { action } else { nil }
+        }
+    }
+}
+
+/// What replaying a record has found.
+package struct ReplayDifference: Sendable, Hashable {
+    /// From 1.
+    package var step: Int
+    package var then: Verdict
+    package var now: Verdict
+}
+
+extension TurnRecord {
+    /// Feeds the record to the rules of today. Nil when they decide the same; a rule that only got another name is the
+    /// same rule.
+    package func replay() -> ReplayDifference? { replay(Rules.tables) }
+
+    /// The same with other rules, for tests.
+    func replay(_ tables: [RuleTable]) -> ReplayDifference? {
+        var turn = Turn(observation, memory)
+        for (index, step) in steps.enumerated() {
+            let verdict = turn.next(tables)
+            if verdict.decision != step.verdict.decision {
+                return ReplayDifference(step: index + 1, then: step.verdict, now: verdict)
+            }
+            if let learned = step.learned { turn.learn(learned, at: step.began + step.took) }
+        }
+        return nil
+    }
+}
+
+extension Reason {
+    /// The same without what changes from turn to turn while nothing happens: seconds left, bytes behind, error texts.
+    package var fingerprint: Reason {
+        switch self {
+        case .storeSilent(let failure): .storeSilent(failure.fingerprint)
+        case .storeSilentLeaseValid(_, let failure): .storeSilentLeaseValid(left: .zero, failure.fingerprint)
+        case .raceUndecided(let failure): .raceUndecided(failure.fingerprint)
+        case .initializeUnknown(let failure): .initializeUnknown(failure.fingerprint)
+        case .stillStarting: .stillStarting(left: .zero)
+        case .tooFarBehind: .tooFarBehind(.zero)
+        case .raceBackoff: .raceBackoff(left: .zero)
+        case .failsafeNotAccepted(_, let objections): .failsafeNotAccepted(left: .zero, objections)
+        case .serverDoesNotAnswer: .serverDoesNotAnswer("")
+        case .divergenceUnknown: .divergenceUnknown("")
+        default: self
+        }
+    }
+}
+
+extension StoreFailure {
+    fileprivate var fingerprint: StoreFailure { StoreFailure(kind, "") }
+}
+
+extension Decision {
+    /// The reason for the agent's log; nil for a question.
+    package var reason: Reason? {
+        switch self {
+        case .ask: nil
+        case .act(_, let reason), .settled(let reason, _), .halt(let reason), .withdraw(let reason): reason
+        }
+    }
+}
+
+// MARK: fields that records of older versions lack
+
+extension Memory: HasDefaults { package static var blank: Memory { Memory() } }
+extension ClusterSettings: HasDefaults { package static var blank: ClusterSettings { ClusterSettings() } }
+extension Cluster: HasDefaults { package static var blank: Cluster { Cluster() } }
+extension Member: HasDefaults { package static var blank: Member { Member(name: "") } }
+extension SyncState: HasDefaults { package static var blank: SyncState { .none } }
+extension ClusterStatus: HasDefaults { package static var blank: ClusterStatus { ClusterStatus() } }
+extension SealingView: HasDefaults { package static var blank: SealingView { SealingView() } }
+extension PeerAnswer: HasDefaults {
+    package static var blank: PeerAnswer { PeerAnswer(isInRecovery: true, position: nil, timeline: nil) }
+}
+extension Observation: HasDefaults {
+    package static var blank: Observation {
+        Observation(
+            now: Moment(nanoseconds: 0), wallTime: WallTime(microseconds: 0), me: "",
+            store: .silent(StoreFailure(.unreachable, "")), directory: .empty, server: .stopped)
+    }
+}
+extension ShutdownRecord: HasDefaults { package static var blank: ShutdownRecord { ShutdownRecord(.blank) } }

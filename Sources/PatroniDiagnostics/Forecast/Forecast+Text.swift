@@ -1,0 +1,118 @@
+// A forecast in words, and as JSON.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+extension Forecast {
+    /// Lines for people.
+    package var lines: [String] {
+        var lines = [leadership, pause]
+        if case .switchover = event, leaders == [formerLeader].compactMap({ $0 }) { lines = [] }
+        if let orphaned {
+            lines.append(
+                "Clients that still reach \(formerLeader?.text ?? "it") could write there for \(orphaned.words), and would lose it."
+            )
+        }
+        if !leaders.isEmpty, leaders != [formerLeader] { lines.append(lossText) }
+        if let recovery { lines.append("When the store is back, writes would go on after \(recovery.words).") }
+        if let successors, let leader = formerLeader {
+            lines.append(
+                successors.isEmpty
+                    ? "After that nobody could replace \(leader)."
+                    : "After that \(Self.anyOf(successors)) could still replace \(leader).")
+        }
+        lines += remarks.map { $0.prefix(1).uppercased() + $0.dropFirst() + "." }
+        lines += others.map { "  \($0.text)" }
+        return lines
+    }
+
+    private static func anyOf(_ names: [MemberName]) -> String { names.map(\.text).joined(separator: " or ") }
+
+    private var leadership: String {
+        if leaders.isEmpty { return "Nobody would lead." }
+        if leaders == [formerLeader] { return "\(Self.anyOf(leaders)) would go on leading." }
+        let choice = leaders.count > 1 ? ", whoever is first" : ""
+        let ahead =
+            leadersIfAhead.isEmpty ? "" : "; or \(Self.anyOf(leadersIfAhead)), having received more by then"
+        return "\(Self.anyOf(leaders)) would lead\(choice)\(ahead)."
+    }
+
+    private var pause: String {
+        switch writes {
+        case .goOn: "Writes would go on."
+        case .pause(let span): "Nothing could be written for \(span.words)."
+        case .stop(let after) where after.upperBound == .zero: "Nothing could be written from then on."
+        case .stop(let after): "After \(after.words) nothing could be written any more."
+        }
+    }
+
+    private var lossText: String {
+        switch loss {
+        case .nothing: "Nothing that was acknowledged would be lost."
+        case .unsent(let now, let limit):
+            "What \(leaders.count == 1 ? "it" : "the new leader") has not received by then would be lost: "
+                + "\(now == .zero ? "nothing" : "\(now)") at this moment, \(limit) at most beyond the last report (maximum_lag_on_failover)."
+        }
+    }
+
+    /// For programs.
+    package var json: JSONObject {
+        var out: JSONObject = [
+            "event": .string(event.text), "leader": formerLeader.map { .string($0.text) } ?? .null,
+            "next_leaders": .array(leaders.map { .string($0.text) }),
+            "next_leaders_if_ahead": .array(leadersIfAhead.map { .string($0.text) }),
+            "cannot_lead": .array(
+                others.map { other in
+                    [
+                        "name": .string(other.name.text), "obstacle": other.obstacle.map { .string($0.word) } ?? .null,
+                        "text": .string(other.text),
+                    ]
+                }),
+        ]
+        switch writes {
+        case .goOn: out["writes"] = "go on"
+        case .pause(let span):
+            out["writes"] = "pause"
+            out["seconds_without_writes"] = span.json
+        case .stop(let after):
+            out["writes"] = "stop"
+            out["seconds_until_writes_stop"] = after.json
+        }
+        switch loss {
+        case .nothing: out["bytes_lost"] = ["now": 0, "at_most": 0]
+        case .unsent(let now, let limit): out["bytes_lost"] = ["now": .int(now.bytes), "at_most": .int(limit.bytes)]
+        }
+        out["seconds_written_in_vain"] = orphaned?.json
+        out["seconds_until_recovery"] = recovery?.json
+        if let successors { out["could_still_replace_leader"] = .array(successors.map { .string($0.text) }) }
+        out["remarks"] = .array(remarks.map(JSON.string))
+        return out
+    }
+}
+
+extension ClosedRange<Duration> {
+    /// `2 to 5 s`, `up to 16 s`: rounded so that the truth stays inside.
+    package var words: String {
+        let most =
+            upperBound <= .seconds(10) ? Self.tenths(upperBound, up: true) : "\(Self.seconds(upperBound, up: true))"
+        let least =
+            upperBound <= .seconds(10) ? Self.tenths(lowerBound, up: false) : "\(Self.seconds(lowerBound, up: false))"
+        if ["0", "0.0"].contains(least) { return "up to \(most) s" }
+        return least == most ? "\(most) s" : "\(least) to \(most) s"
+    }
+
+    private static func seconds(_ time: Duration, up: Bool) -> Int64 {
+        (time + (up ? .milliseconds(999) : .zero)).wholeSeconds
+    }
+
+    private static func tenths(_ time: Duration, up: Bool) -> String {
+        let tenths = (time.inNanoseconds + (up ? 99_999_999 : 0)) / 100_000_000
+        return "\(tenths / 10).\(tenths % 10)"
+    }
+
+    var json: JSON {
+        func rounded(_ time: Duration) -> JSON { .double(Double(time.inNanoseconds / 10_000_000) / 100) }
+        return ["least": rounded(lowerBound), "most": rounded(upperBound)]
+    }
+}

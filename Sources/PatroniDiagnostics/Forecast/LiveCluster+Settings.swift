@@ -1,0 +1,57 @@
+// The same cluster under another dynamic configuration.
+
+import PatroniClusterModel
+import PatroniHA
+
+extension LiveCluster {
+    /// As it would be once all members have taken the settings over.
+    package func with(_ settings: ClusterSettings) -> LiveCluster {
+        var copy = self
+        copy.settings = settings
+        copy.shortestLease = settings.ttl * (shortestLease / self.settings.ttl)
+        guard let leader else { return copy }
+        if settings.isSynchronous || self.settings.isSynchronous { copy.cluster.sync = .none }
+        copy.cluster.successors = .noSuccessors
+        if settings.takeoverKey == .successors, cluster.leaderMember?.guards?.hasPrefix("fencer") != false {
+            let names = cluster.members.filter { $0.name != leader && $0.mayLead && reports[$0.name] != nil }.map(
+                \.name)
+            copy.cluster.successors = TakeoverList(
+                of: leader, names, after: settings.takeoverSilence, version: KeyVersion(0))
+        }
+        // Only members that run this program report guards, and only they take part in sealed failover.
+        for index in cluster.members.indices
+        where cluster.members[index].guards != nil && (settings.isSynchronous || settings.sealsAlways) {
+            copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingNotice()
+        }
+        if !settings.isSynchronous { return copy }
+        let standbys = copy.synchronousStandbys(of: leader)
+        let isQuorum = settings.synchronousMode == .quorum
+        let spare = isQuorum ? standbys.count - min(settings.synchronousNodeCount, standbys.count) : 0
+        copy.cluster.sync = SyncState(leader: leader, quorum: spare, standbys: standbys, version: KeyVersion(0))
+        return copy
+    }
+
+    /// What members would do within their next turns that they don't do now, in their own words.
+    package func reactions(to settings: ClusterSettings) -> [String] {
+        let usual = Set(deeds)
+        var other = self
+        other.settings = settings
+        var lines = other.deeds.filter { !usual.contains($0) }.map { "\($0.member): \($0.reason.text($0.member))" }
+        if let leader, settings.isSynchronous {
+            let standbys = with(settings).cluster.sync.standbys
+            if standbys.isEmpty, settings.isSynchronousModeStrict {
+                lines.append("no standby could be synchronous, so every commit would wait (synchronous_mode_strict)")
+            } else if !self.settings.isSynchronous {
+                let names = standbys.isEmpty ? "nobody at the moment" : standbys.map(\.text).joined(separator: ", ")
+                lines.append("\(leader): commits would wait for \(names)")
+            }
+        }
+        return lines
+    }
+
+    private var deeds: [Rehearsal.Deed] {
+        var rehearsal = Rehearsal(self, .quick)
+        _ = rehearsal.run(for: settings.loopWait * 3, until: { _ in false })
+        return rehearsal.deeds
+    }
+}

@@ -1,0 +1,121 @@
+// A cluster as it is at this moment: what the store says, and what its members say of themselves.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// The starting point of every forecast.
+package struct LiveCluster: Sendable, Hashable {
+    package var cluster: Cluster
+    package var settings: ClusterSettings
+    package var wallTime: WallTime
+    /// The reports of the members that have answered.
+    package var reports: [MemberName: MemberReport]
+    /// Some stores may let a leader key go before its `ttl` is over.
+    package var shortestLease: Duration
+
+    package init(
+        cluster: Cluster, settings: ClusterSettings, wallTime: WallTime, reports: [MemberName: MemberReport],
+        shortestLease: Duration? = nil
+    ) {
+        self.cluster = cluster
+        self.settings = settings
+        self.wallTime = wallTime
+        self.reports = reports
+        self.shortestLease = shortestLease ?? settings.ttl
+    }
+
+    package var leader: MemberName? { cluster.leaderName }
+
+    /// Members that have not answered; they may live or not.
+    package var silent: [MemberName] { cluster.members.map(\.name).filter { reports[$0] == nil } }
+
+    /// The same cluster, with the store's data for silent members: only the link from here to them may be broken.
+    package var hadAllAnswered: LiveCluster {
+        var copy = self
+        for member in cluster.members where reports[member.name] == nil {
+            copy.reports[member.name] = MemberReport(member)
+        }
+        return copy
+    }
+
+    func without(_ name: MemberName) -> LiveCluster {
+        var copy = self
+        copy.cluster.members.removeAll { $0.name == name }
+        copy.cluster.sync.standbys.removeAll { $0.matches(name) }
+        let list = cluster.successors
+        copy.cluster.successors = TakeoverList(
+            of: list.leader, list.standbys.filter { !$0.matches(name) }, after: list.silence, version: list.version)
+        copy.reports[name] = nil
+        return copy
+    }
+}
+
+/// What a member says of its PostgreSQL.
+package struct MemberReport: Sendable, Hashable {
+    package enum Server: Sendable, Hashable {
+        case primary(LSN)
+        case standby(LSN, isStreaming: Bool)
+        case starting
+        case stopped
+        /// The data directory is being filled.
+        case withoutData
+    }
+
+    package var server: Server
+    package var timeline: Timeline?
+    package var hasWatchdogFailed: Bool
+    /// Why a slot that the member should have is missing or unusable, by slot name.
+    package var slotProblems: [String: String] = [:]
+
+    package init(server: Server, timeline: Timeline? = Timeline(1), hasWatchdogFailed: Bool = false) {
+        self.server = server
+        self.timeline = timeline
+        self.hasWatchdogFailed = hasWatchdogFailed
+    }
+
+    /// Reads `GET /patroni`; nil when that is no status page.
+    package init?(statusPage page: JSON) {
+        guard let answer = PeerAnswer(statusPage: page), let state = page["state"]?.string else { return nil }
+        let isStreaming = page["replication_state"]?.string == "streaming"
+        self.init(
+            server: Server(
+                MemberState(rawValue: state), answer.position, isInRecovery: answer.isInRecovery,
+                isStreaming: isStreaming),
+            timeline: answer.timeline, hasWatchdogFailed: answer.hasWatchdogFailed)
+        for (slot, problem) in page["slot_problems"]?.object?.pairs ?? [] { slotProblems[slot] = problem.string }
+    }
+
+    /// From the member's key in the store, which is up to a loop old.
+    init(_ member: Member) {
+        let isPrimary = member.role == .primary
+        self.init(
+            server: Server(
+                member.state, member.position, isInRecovery: !isPrimary,
+                isStreaming: member.replicationState == "streaming"),
+            timeline: member.timeline)
+    }
+
+    package var position: LSN? {
+        switch server {
+        case .primary(let position), .standby(let position, isStreaming: _): position
+        case .starting, .stopped, .withoutData: nil
+        }
+    }
+
+    package var isStreaming: Bool { if case .standby(_, isStreaming: true) = server { true } else { false } }
+}
+
+extension MemberReport.Server {
+    init(_ state: MemberState?, _ position: LSN?, isInRecovery: Bool, isStreaming: Bool) {
+        switch state {
+        case .starting, .restarting, .startingAfterCustomBootstrap: self = .starting
+        case .initializing, .creatingReplica, .runningCustomBootstrap: self = .withoutData
+        default:
+            guard let position else {
+                self = .stopped
+                return
+            }
+            self = isInRecovery ? .standby(position, isStreaming: isStreaming) : .primary(position)
+        }
+    }
+}

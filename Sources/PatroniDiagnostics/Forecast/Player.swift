@@ -1,0 +1,103 @@
+// One member in a rehearsal: the memory that the real rules use, and a simple model of its PostgreSQL.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+struct Player {
+    /// Whether the member lives, and reaches the store and the others.
+    enum Link { case whole, cutOff, dead }
+
+    let name: MemberName
+    let tags: Tags
+    var memory = Memory()
+    var server: ServerStatus
+    var directory: DataDirectory
+    var watchdogProblem: String?
+    var lease = Lease.none
+    var job: JobUnderway?
+    var jobEnds: Moment?
+    var lastClusterWithLeader: Cluster?
+    var link = Link.whole
+    var nextTurn: Moment
+    /// What it hears of the leader.
+    var silence = LeaderSilence()
+    /// The leader that the member missed when it was last checked.
+    var missed: MemberName?
+    var seal: Seal?
+    /// What it has promised in failsafe mode.
+    var promise: FailsafePromise?
+    /// Its promotion's terms, where they were settled together with the leader key.
+    var terms: Promotion.Terms?
+    /// From when on a commit gets through; nil: never, as no standby confirms it.
+    var commitsFrom: Moment? = Moment(nanoseconds: 0)
+    /// The reason that the member's last turn ended with.
+    var reason: Reason?
+    /// What kept the member from leading in its last turn.
+    var obstacle: Obstacle?
+    /// PostgreSQL ran at the beginning. A server that did not is not counted on: its start may fail or take long.
+    let isSound: Bool
+
+    init(_ member: Member, _ report: MemberReport?, _ identifier: SystemIdentifier?, at now: Moment) {
+        name = member.name
+        tags = member.tags
+        nextTurn = now
+        link = report == nil ? .dead : .whole
+        watchdogProblem = report?.hasWatchdogFailed == true ? "it says so itself" : nil
+        server = report.map { $0.status } ?? .stopped
+        isSound = report?.position != nil
+        let isPrimary = server.isPrimary
+        let hasData = report.map { $0.server != .withoutData } ?? true
+        let control = identifier.map { identifier in
+            ControlData(
+                systemIdentifier: identifier, state: isPrimary ? .inProduction : .inArchiveRecovery,
+                timeline: report?.timeline, allowsRewind: true)
+        }
+        directory = hasData ? control.map(DataDirectory.holds) ?? .empty : .empty
+    }
+
+    var isThere: Bool { link == .whole }
+    var position: LSN { server.running?.position ?? .zero }
+
+    mutating func run(asPrimary: Bool, at position: LSN, on timeline: Timeline?) {
+        let standby = StandbyProgress(received: position, replayed: position, replicationState: "streaming")
+        server = .running(
+            RunningServer(
+                recovery: asPrimary ? .primary(position: position) : .standby(standby), timeline: timeline,
+                version: Self.version))
+    }
+
+    mutating func leaveUpstream() {
+        guard case .running(var running) = server, var standby = running.standby else { return }
+        standby.replicationState = nil
+        running.recovery = .standby(standby)
+        server = .running(running)
+    }
+
+    /// The member's answer when others ask for its status.
+    var answer: PeerAnswer? {
+        guard isThere, let running = server.running else { return nil }
+        return PeerAnswer(
+            isInRecovery: !running.isPrimary, position: running.position, timeline: running.timeline, tags: tags,
+            hasWatchdogFailed: watchdogProblem != nil, isReceiving: running.isStreaming)
+    }
+
+    /// Any PostgreSQL version that sealed failover works with.
+    fileprivate static let version = 150_000
+}
+
+extension MemberReport {
+    fileprivate var status: ServerStatus {
+        let recovery: RunningServer.Recovery
+        switch server {
+        case .primary(let position): recovery = .primary(position: position)
+        case .standby(let position, let isStreaming):
+            recovery = .standby(
+                StandbyProgress(
+                    received: position, replayed: position, replicationState: isStreaming ? "streaming" : nil))
+        case .starting: return .starting
+        case .stopped, .withoutData: return .stopped
+        }
+        return .running(RunningServer(recovery: recovery, timeline: timeline, version: Player.version))
+    }
+}

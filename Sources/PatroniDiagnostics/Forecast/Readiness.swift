@@ -1,0 +1,215 @@
+// Could the cluster lose any one member, at a price that its operators accept?
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+/// What the loss of one member may cost. Nil: whatever the cluster's own settings allow, as long as it heals by itself.
+package struct Allowance: Sendable, Hashable {
+    package var downtime: Duration?
+    package var loss: ByteCount?
+
+    package init(downtime: Duration? = nil, loss: ByteCount? = nil) {
+        self.downtime = downtime
+        self.loss = loss
+    }
+}
+
+package struct Readiness: Sendable, Hashable {
+    package enum Verdict: String, Sendable {
+        case ready
+        case notReady = "not ready"
+        /// The answer depends on a member that can't be asked.
+        case unknown
+    }
+
+    /// A price that is too high, and how to lower it.
+    package struct Problem: Sendable, Hashable {
+        package var text: String
+        package var advice: String
+    }
+
+    /// What the loss of one member would mean.
+    package struct Finding: Sendable, Hashable {
+        package var member: MemberName
+        package var forecast: Forecast
+        package var verdict: Verdict
+        package var problems: [Problem]
+    }
+
+    package var findings: [Finding]
+    package var silent: [MemberName]
+    /// What is wrong already.
+    package var trouble: Problem?
+    /// Slots that are missing or unusable on a member: their consumers could not continue there.
+    package var slots: [Problem] = []
+    package var verdict: Verdict
+
+    package init(_ live: LiveCluster, _ allowance: Allowance) {
+        silent = live.silent
+        let ifTheyLive = silent.isEmpty ? live : live.hadAllAnswered
+        findings = live.cluster.members.map { member in
+            Self.finding(.dies(member.name), member.name, live, ifTheyLive, allowance)
+        }
+        let verdicts = findings.map(\.verdict)
+        verdict = verdicts.contains(.notReady) ? .notReady : verdicts.contains(.unknown) ? .unknown : .ready
+        slots = Self.slotProblems(live)
+        if !slots.isEmpty { verdict = .notReady }
+        guard let leader = live.leader else {
+            trouble = Problem(text: "nobody leads", advice: "patronictl why tells what stands against each member")
+            verdict = .notReady
+            return
+        }
+        if silent.contains(leader) {
+            trouble = Problem(
+                text: "\(leader) leads and can't be asked", advice: "see whether its REST API can be reached from here")
+            verdict = .unknown
+        }
+    }
+
+    /// Whether the cluster works at this moment counts before what the loss of a member would mean.
+    package mutating func heed(_ headline: Headline) {
+        switch headline.level {
+        case .good, .warning: return
+        case .unknown: if verdict == .ready { verdict = .unknown }
+        case .bad: if trouble == nil { verdict = .notReady }
+        }
+        trouble = Problem(headline)
+    }
+
+    /// The store can't be read: the members' own answers are all there is.
+    package init(withoutStore headline: Headline) {
+        (findings, silent, verdict) = ([], [], .unknown)
+        trouble = Problem(headline)
+    }
+
+    private static func slotProblems(_ live: LiveCluster) -> [Problem] {
+        live.cluster.members.flatMap { member in
+            let advice =
+                member.name == live.leader
+                ? "correct the slots setting (patronictl edit-config) or create what the slot requires"
+                : "check that the slot's consumer is running; the log of \(member.name) has details"
+            return (live.reports[member.name]?.slotProblems ?? [:]).sorted { $0.key < $1.key }.map { slot, problem in
+                Problem(text: "replication slot \"\(slot)\" on \(member.name) \(problem)", advice: advice)
+            }
+        }
+    }
+
+    private static func finding(
+        _ event: WhatIf, _ name: MemberName, _ live: LiveCluster, _ ifTheyLive: LiveCluster, _ allowance: Allowance
+    ) -> Finding {
+        let forecast = live.forecast(event)
+        let problems = problems(forecast, live, allowance)
+        if problems.isEmpty || ifTheyLive == live {
+            return Finding(
+                member: name, forecast: forecast, verdict: problems.isEmpty ? .ready : .notReady, problems: problems)
+        }
+        let isCertain = !self.problems(ifTheyLive.forecast(event), ifTheyLive, allowance).isEmpty
+        return Finding(
+            member: name, forecast: forecast, verdict: isCertain ? .notReady : .unknown, problems: problems)
+    }
+
+    private static func problems(_ forecast: Forecast, _ live: LiveCluster, _ allowance: Allowance) -> [Problem] {
+        var found: [Problem] = []
+        if let pause = forecast.longestPause {
+            if let most = allowance.downtime, pause > most {
+                let span = Duration.zero...pause
+                found.append(
+                    Problem(
+                        text: "nothing could be written for \(span.words), allowed are \(most.wholeSeconds) s",
+                        advice: adviceAboutTime(forecast, live)))
+            }
+        } else {
+            found.append(standstill(forecast, live))
+        }
+        if case .unsent(_, let limit) = forecast.loss, let most = allowance.loss, limit > most {
+            found.append(
+                Problem(
+                    text: "up to \(limit) of acknowledged changes could be lost, allowed are \(most)",
+                    advice: "synchronous_mode: on or quorum loses nothing"
+                        + (most == .zero ? "" : "; or set maximum_lag_on_failover to \(most.bytes)")))
+        }
+        return found
+    }
+
+    private static func standstill(_ forecast: Forecast, _ live: LiveCluster) -> Problem {
+        if live.settings.isPaused, forecast.leaders.isEmpty {
+            return Problem(text: "nobody would be promoted in maintenance mode", advice: "patronictl resume ends it")
+        }
+        if !forecast.leaders.isEmpty {
+            return Problem(
+                text: "every commit would wait, as no synchronous standby were left",
+                advice: "add a standby, or switch synchronous_mode_strict off")
+        }
+        let obstacles = forecast.others.map(\.text).joined(separator: "; ")
+        return Problem(
+            text: "nobody could take over" + (obstacles.isEmpty ? "" : ": \(obstacles)"),
+            advice: obstacles.isEmpty ? "add a standby" : "put that right, or add a standby that may lead")
+    }
+
+    private static func adviceAboutTime(_ forecast: Forecast, _ live: LiveCluster) -> String {
+        guard forecast.leaders != [forecast.formerLeader] else {
+            return "lower ttl: commits wait for a silent standby for half of it; or use synchronous_mode: quorum"
+        }
+        switch live.cluster.reportedSealingObstacle(live.settings) {
+        case nil where live.settings.takeoverSilence > Heartbeat.promise: return "lower sealed_failover_silence"
+        case nil: return "that is as quick as it gets"
+        case .asynchronous?:
+            return
+                "with synchronous_mode on or quorum, or sealed_failover: always, standbys take over within seconds; or lower ttl"
+        case let obstacle?: return "sealed failover would take seconds, but \(obstacle); or lower ttl"
+        }
+    }
+}
+
+extension Readiness {
+    package var lines: [String] {
+        var lines: [String] = []
+        switch verdict {
+        case .ready: lines.append("Ready: any one member may be lost.\(price)")
+        case .notReady: lines.append("Not ready.")
+        case .unknown: lines.append("Unknown.")
+        }
+        if let trouble { lines += ["  \(trouble.text)", "    \(trouble.advice)"] }
+        for problem in slots { lines += ["  \(problem.text)", "    \(problem.advice)"] }
+        for finding in findings where finding.verdict != .ready {
+            let doubt = finding.verdict == .unknown ? " (unless \(names) live)" : ""
+            for problem in finding.problems {
+                lines += ["  If \(finding.member) died, \(problem.text)\(doubt)", "    \(problem.advice)"]
+            }
+        }
+        if !silent.isEmpty { lines.append("  \(names) can't be asked") }
+        return lines
+    }
+
+    private var names: String { silent.map(\.text).joined(separator: ", ") }
+
+    private var price: String {
+        guard let most = findings.compactMap(\.forecast.longestPause).max(), most > .zero else { return "" }
+        return " At worst nothing could be written for \((Duration.zero...most).words)."
+    }
+
+    package var json: JSONObject {
+        [
+            "ready": verdict == .unknown ? .null : .bool(verdict == .ready),
+            "trouble": trouble.map(\.json) ?? .null, "silent": .array(silent.map { .string($0.text) }),
+            "slots": .array(slots.map(\.json)),
+            "members": .array(
+                findings.map { finding in
+                    [
+                        "name": .string(finding.member.text),
+                        "may_be_lost": finding.verdict == .unknown ? .null : .bool(finding.verdict == .ready),
+                        "problems": .array(finding.problems.map(\.json)), "forecast": .object(finding.forecast.json),
+                    ]
+                }),
+        ]
+    }
+}
+
+extension Readiness.Problem {
+    fileprivate init(_ headline: Headline) {
+        self.init(text: headline.says, advice: ([headline.todo] + headline.items).joined(separator: " "))
+    }
+
+    fileprivate var json: JSON { ["text": .string(text), "advice": .string(advice)] }
+}

@@ -1,0 +1,261 @@
+// What the members would do, by their own rules, in made-up time.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+/// Every member decides by ``Turn``, as the agents do. The store and the servers are simple models, and time jumps from one
+/// event to the next. So a forecast always agrees with the rules.
+struct Rehearsal {
+    /// What the rules don't say: how fast everything else goes. The truth lies between the two.
+    enum Pace: CaseIterable {
+        case quick, slow
+
+        /// How long members take to notice that the leader key is free, and to ask the others: a dead one is waited for.
+        var notice: Duration { self == .quick ? .milliseconds(10) : .seconds(2) }
+        /// How late the store removes an expired key.
+        var delay: Duration { self == .quick ? .zero : .seconds(1) }
+        var promotion: Duration { self == .quick ? .milliseconds(100) : .seconds(2) }
+        var stop: Duration { self == .quick ? .milliseconds(50) : .seconds(3) }
+        /// Until a standby streams from its new leader: a receiver that was refused sleeps for five seconds.
+        var following: Duration { self == .quick ? .milliseconds(50) : .seconds(5) }
+        /// Between two turns, however much they hurry: each writes to the store.
+        var turn: Duration { self == .quick ? .milliseconds(10) : .milliseconds(300) }
+    }
+
+    let settings: ClusterSettings
+    let pace: Pace
+    let beginning = Moment(nanoseconds: 1_000_000_000_000_000)
+    /// The member that learns of every event first.
+    private let first: MemberName?
+    private let wallTime: WallTime
+    private let failsafe: FailsafeMap
+    private var versions: Int64 = 0
+
+    private(set) var now: Moment
+    var store: Cluster
+    var isStoreThere = true
+    var keyEnds: Moment
+    var players: [Player]
+    /// When the last server stopped being a primary.
+    var stoppedWriting: Moment?
+    /// Why an operator's request was refused.
+    private(set) var refusal: Reason?
+    /// The tasks that members began, with their reasons.
+    private(set) var deeds: [Deed] = []
+
+    struct Deed: Hashable {
+        var member: MemberName
+        var job: Job
+        var reason: Reason
+    }
+
+    /// `isAhead`: the first one has received a little more than the others when it happens.
+    init(_ live: LiveCluster, _ pace: Pace, first: MemberName? = nil, isAhead: Bool = false) {
+        settings = live.settings
+        self.pace = pace
+        self.first = first
+        wallTime = live.wallTime
+        failsafe = FailsafeMap(confirmed: live.cluster.failsafe ?? [:])
+        now = beginning
+        store = live.cluster
+        let identifier = live.cluster.initialize.identifier
+        players = live.cluster.members.map { [beginning] in Player($0, live.reports[$0.name], identifier, at: beginning)
+        }
+        keyEnds = beginning + settings.ttl
+        for index in players.indices where players[index].name == live.leader {
+            players[index].lease = .held(until: keyEnds)
+        }
+        if let first { advance(first, isAhead) }
+        for index in players.indices where players[index].isThere { turn(index) }
+        settle(live)
+    }
+
+    /// The positions of streaming standbys move while the cluster is being read.
+    private mutating func advance(_ name: MemberName, _ isAhead: Bool) {
+        let front = players.filter { !$0.server.isPrimary }.map(\.position).max() ?? .zero
+        for index in players.indices where players[index].name == name {
+            guard let running = players[index].server.running, running.isStreaming,
+                running.position.lag(behind: front) <= settings.maximumLagOnFailover
+            else { continue }
+            players[index].run(
+                asPrimary: false, at: isAhead ? LSN(front.rawValue + 1) : front, on: running.timeline)
+        }
+    }
+
+    /// The leader has renewed its key just now, or is about to.
+    private mutating func settle(_ live: LiveCluster) {
+        let left = pace == .quick ? max(live.shortestLease - settings.loopWait, .seconds(1)) : settings.ttl
+        keyEnds = now + left + pace.delay
+        let isSealing = live.cluster.reportedSealingObstacle(settings) == nil
+        let unanswered = live.cluster.leaderMember?.sealing?.unanswered ?? []
+        for index in players.indices {
+            players[index].nextTurn = now + settings.loopWait
+            if players[index].name == live.leader {
+                players[index].lease = .held(until: now + left)
+            } else if isSealing, !unanswered.contains(players[index].name), let leader = live.leader {
+                players[index].silence.hear(
+                    leader, on: list.stamp, at: pace == .quick ? now - Heartbeat.period : now, settings)
+            }
+        }
+    }
+
+    var list: TakeoverList { store.takeoverList(settings) }
+
+    subscript(name: MemberName?) -> Player? { players.first { $0.name == name } }
+
+    /// The primary whose commits get through.
+    var writer: MemberName? { primary.flatMap { self[$0]?.commitsFrom.map { $0 <= now } == true ? $0 : nil } }
+
+    /// The leader, if its PostgreSQL is a primary; a standby cluster's leader need not be one.
+    var primary: MemberName? {
+        players.first { player in
+            player.isThere && store.leader?.name == player.name
+                && (player.server.isPrimary || settings.isStandbyCluster)
+                && player.lease.isValid(at: now)
+        }?.name
+    }
+
+    // MARK: time
+
+    /// Runs until `isDone`, and returns how long that took; nil: it doesn't happen within `limit`.
+    mutating func run(for limit: Duration, until isDone: (Rehearsal) -> Bool) -> Duration? {
+        let began = now
+        var steps = 0
+        while !isDone(self) {
+            steps += 1
+            guard steps < 20_000, let next = nextEvent, next < began + limit else { return nil }
+            now = max(next, now + .milliseconds(1))
+            step()
+        }
+        return now - began
+    }
+
+    private var nextEvent: Moment? {
+        var moments = players.filter { $0.link != .dead }.flatMap { player in
+            [player.nextTurn, player.jobEnds, player.commitsFrom.flatMap { $0 > now ? $0 : nil }]
+                + (player.lease == .none && player.missed == nil
+                    ? [player.silence.nextQuestion, player.silence.nextChange].filter { $0.map { $0 > now } ?? false }
+                    : [])
+        }
+        if !store.isUnlocked, isStoreThere { moments.append(keyEnds) }
+        return moments.compactMap { $0 }.min()
+    }
+
+    private mutating func step() {
+        if !store.isUnlocked, isStoreThere, now >= keyEnds { free() }
+        for index in players.indices where players[index].link != .dead {
+            endJob(index)
+            listen(index)
+            if players[index].nextTurn <= now { turn(index) }
+        }
+    }
+
+    /// The leader key is free, and all members that can see it take their next turn early.
+    mutating func free(after notice: Duration? = nil) {
+        store.leader = nil
+        wake(after: notice ?? pace.notice)
+    }
+
+    mutating func wake(after notice: Duration) {
+        for index in players.indices where players[index].isThere {
+            let own = players[index].name == first ? Duration.zero : .milliseconds(400)
+            // This replaces the regular turn, with which another member might come before `first`.
+            players[index].nextTurn = now + notice + own
+        }
+    }
+
+    /// Sealed failover: does this member still hear the leader?
+    private mutating func listen(_ index: Int) {
+        guard let leader = players[index].silence.leader, players[index].lease == .none else { return }
+        let isHeard = players[index].isThere && self[leader]?.isThere == true
+        if isHeard { return players[index].silence.hear(leader, on: list.stamp, at: now, settings) }
+        if let due = players[index].silence.nextQuestion, now >= due {
+            players[index].silence.learn(isServerAlive: false, at: now)
+        }
+        let missed = players[index].silence.missed(at: now)
+        // Of equal successors the quickest one wins; with `/sync` the rules choose.
+        let isSlower = list.key == .successors && players[index].name != first
+        if missed != players[index].missed { players[index].nextTurn = now + (isSlower ? .seconds(1) : .zero) }
+        players[index].missed = missed
+    }
+
+    // MARK: turns
+
+    func observation(_ index: Int) -> Observation {
+        let player = players[index]
+        let seesStore = isStoreThere && player.isThere
+        var observation = Observation(
+            now: now, wallTime: wallTime + (now - beginning), me: player.name, tags: player.tags, settings: settings,
+            store: seesStore ? .cluster(store) : .silent(Self.silence),
+            lastClusterWithLeader: player.lastClusterWithLeader, directory: player.directory, server: player.server,
+            job: player.job, lease: player.lease, mayBootstrap: false)
+        observation.watchdogProblem = player.watchdogProblem
+        observation.failsafe = FailsafeView(
+            circle: failsafe.circle(of: player.name), promise: player.promise,
+            lastLeader: player.lastClusterWithLeader?.leader.map { .init(name: $0.name, at: beginning) })
+        observation.sealing.missed = player.silence.missed(at: now)
+        observation.sealing.isMissedByAll = player.silence.isMissedByAll(at: now)
+        observation.sealing.maySeal = player.silence.maySeal(on: list, at: now)
+        observation.sealing.seal = player.seal
+        observation.sealing.isSealed = player.seal != nil
+        return observation
+    }
+
+    static let silence = StoreFailure(.unreachable, "it is away in this rehearsal")
+
+    private mutating func turn(_ index: Int) {
+        if isStoreThere, players[index].isThere, !store.isUnlocked { players[index].lastClusterWithLeader = store }
+        var turn = Turn(observation(index), players[index].memory)
+        var again: Duration?
+        deciding: while true {
+            let verdict = turn.next()
+            players[index].memory = turn.memory
+            switch verdict.decision {
+            case .ask(let question): turn.learn(answer(question, index))
+            case .act(let action, let reason):
+                if action == .clearFailoverRequest, reason != .requestFulfilled { refusal = reason }
+                if case .begin(let job) = action {
+                    deeds.append(Deed(member: players[index].name, job: job, reason: reason))
+                }
+                turn.learn(perform(action, index))
+            case .settled(let reason, let pause):
+                note(reason, turn, index)
+                again = pause
+                break deciding
+            case .halt(let reason), .withdraw(let reason):
+                note(reason, turn, index)
+                players[index].link = .dead
+                break deciding
+            }
+        }
+        players[index].memory = turn.memory
+        publish(index)
+        players[index].nextTurn = now + max(pace.turn, min(again ?? settings.loopWait, settings.loopWait))
+    }
+
+    private mutating func note(_ reason: Reason, _ turn: Turn, _ index: Int) {
+        players[index].reason = reason
+        let situation = Situation(turn.observation, turn.memory, turn.facts)
+        if situation.isUnlocked { players[index].obstacle = reason.obstacle(situation) }
+    }
+
+    private mutating func publish(_ index: Int) {
+        guard isStoreThere, players[index].isThere else { return }
+        let player = players[index]
+        let version = player.seal.flatMap { $0.binds(store) ? $0.version : nil }
+        for place in store.members.indices where store.members[place].name == player.name {
+            if store.members[place].sealing != nil {
+                store.members[place].sealing = SealingNotice(missed: player.silence.missed(at: now), sealed: version)
+            }
+            store.members[place].role = player.server.isPrimary ? .primary : .replica
+            store.members[place].timeline = player.server.running?.timeline ?? store.members[place].timeline
+            store.members[place].position = player.server.running?.position ?? store.members[place].position
+        }
+    }
+
+    mutating func newVersion() -> KeyVersion {
+        versions += 1
+        return KeyVersion("rehearsed \(versions)")
+    }
+}

@@ -1,0 +1,165 @@
+// Why a member does not lead: one vocabulary for switchovers, races, logs and `GET /why`.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// What prevents a member from leading (HA-111, HA-112).
+package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
+    case unreachable
+    case notAllowed
+    case watchdog
+    case notRunning
+    case starting
+    case withoutData
+    /// More than `maximum_lag_on_failover` behind the last position that a leader reported.
+    case tooFarBehind(ByteCount)
+    /// A reachable member has more WAL.
+    case behind(MemberName, ByteCount)
+    case olderTimeline(Timeline)
+    case unknownTimeline
+    /// A timeline with the recorded number, but begun by another promotion.
+    case otherTimeline(Timeline)
+    case notSynchronous
+    case tooFewVotes(Int, needed: Int)
+    case lowerPriority(than: MemberName, theirs: Int, ours: Int)
+    /// In maintenance mode no member is promoted.
+    case paused
+    /// An operator chose another member.
+    case notChosen(MemberName)
+    /// Another member still accepts writes, without the key.
+    case primaryElsewhere(MemberName)
+    /// The member accepts writes itself; only the key is missing.
+    case primaryWithoutKey
+    /// The member's own promotion was just called off.
+    case backingOff
+    /// The member has received WAL so recently that the leader may still be there.
+    case settlingDown(left: Duration)
+    case notInFailsafeMap
+    /// The member lets these members go on without the store, or may have done so.
+    case promised([MemberName])
+    /// The store did not say whether this member got the leader key.
+    case undecided
+    /// The member tried to take the key, and another one was faster.
+    case lostRace
+    case busy(String)
+    /// The member has not been asked yet.
+    case notAsked
+    /// In the member's own words.
+    case other(String)
+
+    package var description: String {
+        switch self {
+        case .unreachable: "does not answer"
+        case .notAllowed: "is tagged nofailover"
+        case .watchdog: "has no working watchdog"
+        case .notRunning: "has no running PostgreSQL"
+        case .starting: "is still starting PostgreSQL"
+        case .withoutData: "has no data yet"
+        case .tooFarBehind(let lag): "is \(lag.short) behind"
+        case .behind(let other, let lag): "is \(lag.short) behind \(other)"
+        case .olderTimeline(let timeline): "is on the older timeline \(timeline)"
+        case .unknownTimeline: "is on an unknown timeline"
+        case .otherTimeline(let timeline): "is on another timeline \(timeline) than the recorded one"
+        case .notSynchronous: "is not in the synchronous set"
+        case .tooFewVotes(let votes, let needed): "has \(votes) of \(needed) votes"
+        case .lowerPriority(let other, let theirs, let ours):
+            "has priority \(ours), less than \(other) with \(theirs)"
+        case .paused: "waits: maintenance mode is on"
+        case .notChosen(let other): "waits for \(other), whom an operator chose"
+        case .primaryElsewhere(let other): "waits because \(other) is still a primary"
+        case .primaryWithoutKey: "is a primary without the leader key"
+        case .backingOff: "waits, its own promotion was just called off"
+        case .settlingDown(let left):
+            "has received something just now and waits \(left.wholeSeconds) s for the leader to come back"
+        case .notInFailsafeMap: "is not listed in /failsafe: if all listed members are down, set failsafe_mode=false"
+        case .promised(let others):
+            "waits because it lets \(others.map(\.text).joined(separator: " or ")) go on without the store"
+        case .undecided: "does not know yet whether the leader key is its own"
+        case .lostRace: "tried to take the leader key, another member was faster"
+        case .busy(let task): "is busy: \(task)"
+        case .notAsked: "was not asked"
+        case .other(let text): text
+        }
+    }
+
+    /// A word for programs.
+    package var word: String {
+        switch self {
+        case .unreachable: "unreachable"
+        case .notAllowed: "nofailover"
+        case .watchdog: "watchdog"
+        case .notRunning: "not_running"
+        case .starting: "starting"
+        case .withoutData: "no_data"
+        case .tooFarBehind: "too_far_behind"
+        case .behind: "behind"
+        case .olderTimeline: "older_timeline"
+        case .unknownTimeline: "unknown_timeline"
+        case .otherTimeline: "other_timeline"
+        case .notSynchronous: "not_synchronous"
+        case .tooFewVotes: "too_few_votes"
+        case .lowerPriority: "lower_priority"
+        case .paused: "paused"
+        case .notChosen: "not_chosen"
+        case .primaryElsewhere: "primary_elsewhere"
+        case .primaryWithoutKey: "primary_without_key"
+        case .backingOff: "backing_off"
+        case .settlingDown: "settling_down"
+        case .notInFailsafeMap: "not_in_failsafe"
+        case .promised: "promised"
+        case .undecided: "undecided"
+        case .lostRace: "lost_race"
+        case .busy: "busy"
+        case .notAsked: "not_asked"
+        case .other: "other"
+        }
+    }
+}
+
+extension Reason {
+    /// What this reason of a turn without a leader says about the member itself; nil: it is no obstacle.
+    package func obstacle(_ now: Situation) -> Obstacle? {
+        switch self {
+        case .notAllowedToLead, .demotedNotAllowed: .notAllowed
+        case .withoutWatchdog, .releasedWithoutWatchdog, .demotedWithoutWatchdog: .watchdog
+        case .olderTimeline(let own, let recorded) where own == recorded: .otherTimeline(recorded)
+        case .olderTimeline(let own, _): own.map(Obstacle.olderTimeline) ?? .unknownTimeline
+        case .demotedNotHealthiest: now.timeline.map(Obstacle.olderTimeline) ?? .unknownTimeline
+        case .tooFarBehind(let lag): .tooFarBehind(lag)
+        case .peerIsAhead(let peer): .behind(peer, now.lag(behind: peer))
+        case .peerHasPriority(let peer, let theirs, let ours):
+            .lowerPriority(than: peer, theirs: theirs, ours: ours)
+        case .primaryStillAlive(let peer): .primaryElsewhere(peer)
+        case .notHealthiestWhilePaused, .emptyWhilePaused, .notRunningWhilePaused: .paused
+        case .leadingWithoutKeyWhilePaused: .primaryWithoutKey
+        case .backingOff: .backingOff
+        case .raceBackoff(let left): .settlingDown(left: left)
+        case .notInFailsafeMap: .notInFailsafeMap
+        case .mayHavePromised(let others): .promised(others)
+        case .promisedToWait(let leader): .promised([leader])
+        case .yieldingTo(let peer): .notChosen(peer)
+        case .notSynchronous: .notSynchronous
+        case .tooFewVotes(let votes, let quorum): .tooFewVotes(votes, needed: quorum)
+        case .otherAgentInFailsafe, .waitingInEmptyDCS, .waitingAfterRestore, .unconfirmedAfterRestore,
+            .lockHeldByOtherAgent:
+            .other("is not eligible: \(text(now.me))")
+        case .lostRace: .lostRace
+        case .raceUndecided: .undecided
+        case .waitingForLeaderToBootstrap, .cloneFailed, .releasedEmptyDirectory: .withoutData
+        case .starting, .stillStarting, .startingAfterDemotion, .startingPrimary, .startingAsSecondary,
+            .startedReadOnly:
+            .starting
+        case .startFailed: .notRunning
+        case .jobInProgress(let job), .keepingTheKey(let job): .busy(job.name)
+        case .acquiredAsPrimary, .promotedByAcquiring, .leading, .healthiest: nil
+        default: .other(text(now.me))
+        }
+    }
+}
+
+extension Situation {
+    fileprivate func lag(behind peer: MemberName) -> ByteCount {
+        let theirs = facts.peers?.first { $0.name == peer }?.answer?.position
+        return position.lag(behind: theirs ?? position)
+    }
+}

@@ -1,0 +1,229 @@
+// Why something was decided. The cases are what tests assert; the text is the log line (`Reason+Text.swift`).
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// The reason of a decision.
+package enum Reason: Sendable, Hashable, Codable {
+    // Leading and following
+    case leading
+    case leadingWithoutKeyWhilePaused
+    /// PostgreSQL runs as it should, but refuses this agent's login.
+    case loginRefused(leader: MemberName, LoginRefusal)
+    case following(leader: MemberName)
+    case notStreaming(leader: MemberName, StreamObstacle)
+    case followingNobody
+    case standbyLeading
+    case standbyLeadingNotStreaming(StreamObstacle)
+    case followingStandbyLeader(MemberName)
+    case followingOldStandbyLeader
+    case standbyLeaderByAcquiring
+    case standbyLeaderByHolding
+    case noLongerStandbyLeader
+    case promotedByAcquiring
+    case promotedByHolding
+    case acquiredAsPrimary
+    case keepingTheKey(during: Job)
+    case jobInProgress(Job)
+    /// A former primary comes back as a standby.
+    case startingAfterDemotion
+    case lookingAgain
+    case waitingToBecomePrimary
+    case changingUpstream(FollowTarget)
+    case resumingReplay
+    case waitingForLeaderToPromote(MemberName)
+    case waitingForSuccessor
+    case comparing(with: HistorySource)
+    case waitingForCheckpoint(MemberName)
+    case divergenceUnknown(String)
+    case reinitializingDiverged
+    case reinitializingWithoutLog(String)
+    case copyingSlots([String])
+
+    // The leader race
+    case notAllowedToLead
+    case withoutWatchdog(String)
+    case releasedWithoutWatchdog(String)
+    case olderTimeline(own: Timeline?, recorded: Timeline)
+    case tooFarBehind(ByteCount)
+    case primaryStillAlive(MemberName)
+    case peerIsAhead(MemberName)
+    case peerHasPriority(MemberName, theirs: Int, ours: Int)
+    case notHealthiestWhilePaused
+    case backingOff
+    case healthiest
+    case lostRace
+    case raceUndecided(StoreFailure)
+    case yieldingTo(MemberName)
+    case notSynchronous
+    case raceBackoff(left: Duration)
+    case notInFailsafeMap
+    case mayHavePromised([MemberName])
+    case promisedToWait(MemberName)
+    case tooFewVotes(Int, quorum: Int)
+
+    // Sealed failover
+    case leaderMissed(MemberName)
+    case leaderHeard(MemberName, by: MemberName)
+    case sealed(against: MemberName)
+    /// This member's final position counts, so it must not receive any more WAL.
+    case leavesFormerLeader
+    case tooFewSeals(Int, needed: Int)
+    case leavesTakeover(to: MemberName)
+    case enoughSeals([MemberName], needed: Int)
+    case mostAdvancedSuccessor
+    case leadsInSync
+    case promotedBySeals
+    case unheard(by: [MemberName])
+    case replaced(by: MemberName)
+
+    // Losing the leadership
+    case demotedWithoutKey
+    case demotedByLosingRace
+    case demotedByFailedUpdate
+    case demotedNotHealthiest
+    case demotedNotAllowed
+    case demotedWithoutWatchdog(String)
+    case demotedStoreGone
+    case cannotBePrimary(holdsKey: Bool)
+    case notPromotingFailedUpdate
+    case leaderKeyGone
+    case continuingWhilePaused
+    case promotionLost
+    case jobLost(Job)
+    case storeSilent(StoreFailure)
+    case storeSilentLeaseValid(left: Duration, StoreFailure)
+    case continuingInFailsafe
+    case failsafeNotAccepted(left: Duration, [MemberName: String])
+    case releasedNotPrimary
+
+    // Starting and stopping
+    case startingPrimary
+    case startingWithKey
+    case startingAsSecondary
+    case startingAsStandbyLeader
+    case followingRemoteMember
+    case startedReadOnly
+    case releasedAfterFailedStart
+    case startFailed(String)
+    case stoppedToFailOver
+    case stoppedStartTimeout
+    case promotionStandsStill
+    case inheritedPromotion
+    case suspendedTooLong
+    case stoppedStartLostKey
+    case stillStarting(left: Duration)
+    case startTimeoutNoFailover
+    case starting
+    case notRunningWhilePaused
+    case releasedNotRunning
+    case serverDoesNotAnswer(String)
+    case stoppedUnresponsive
+    case rewinding(HistorySource)
+    case rewindFailed(String)
+    case needsCopy(String)
+    case rewindPostponed(HistorySource)
+
+    // Bootstrap
+    case bootstrapping
+    case bootstrappingStandbyLeader
+    case lostInitializeRace
+    case initializeUnknown(StoreFailure)
+    case waitingForLeaderToBootstrap
+    case waitingForStandbyLeaderToBootstrap
+    case cloning(CloneSource)
+    case cloneFailed(String)
+    case emptyWhilePaused
+    case releasedEmptyDirectory
+    case releasedInaccessibleDirectory
+    case releasedUnreadableDirectory
+    case directoryVanished
+    case directoryInaccessible(String)
+    case directoryUnreadable(String)
+    case initializedCluster
+    case bootstrapFailed(String)
+    case finishingBootstrap
+
+    // Identity
+    case foreignSystemIdentifier(own: SystemIdentifier, cluster: SystemIdentifier)
+    case releasedForeignIdentifier
+    case foreignWhilePaused(own: SystemIdentifier, cluster: SystemIdentifier)
+    case replicaWithoutCluster
+    case nameIsTaken
+    case writingInitialize
+    case upgrading(to: Int)
+    /// This member's data are from before the last major upgrade.
+    case hasOldDatabase
+    case copyingUpgraded(MemberName)
+    case restoringConfiguration
+    case recordingHistory
+
+    // Duplicate members and a restored DCS
+    /// The leader lock has this member's name, but another agent acquired it.
+    case lockHeldByOtherAgent
+    /// This agent has not won the lock that has its name, and the member is not eligible.
+    case releasedUnverifiedLock(Obstacle)
+    /// A member allows a primary with this member's name to continue in failsafe mode.
+    case otherAgentInFailsafe
+    case waitingInEmptyDCS(left: Duration)
+    case reclaimingLock
+    case repairingRestoredKeys
+    case releasedRestoredLock
+    /// The leader from before the restore can have a valid lease for this long.
+    case waitingAfterRestore(MemberName, left: Duration)
+    /// Too few of these members have confirmed that this one has all acknowledged commits.
+    case unconfirmedAfterRestore([MemberName])
+
+    // Switchover and failover
+    case awaitingSchedule(ScheduledTime)
+    case demotingOnRequest(FailoverRequest)
+    case requestNotForUs(FailoverRequest)
+    case requestToOurselves(FailoverRequest)
+    case requestNeedsCandidate(FailoverRequest)
+    case requestStale(FailoverRequest)
+    case noHealthyCandidate(FailoverRequest, [MemberName: Obstacle])
+    case requestFulfilled
+
+    case tooManySteps
+}
+
+extension Reason {
+    /// An operator should see this even without reading the ordinary log lines.
+    package var isWarning: Bool {
+        switch self {
+        case .loginRefused, .notStreaming, .standbyLeadingNotStreaming, .reinitializingWithoutLog,
+            .reinitializingDiverged, .needsCopy,
+            .rewindFailed, .cloneFailed, .bootstrapFailed, .startFailed:
+            true
+        case .demotedWithoutKey, .demotedByLosingRace, .demotedByFailedUpdate, .demotedNotHealthiest,
+            .demotedNotAllowed, .demotedStoreGone, .demotedWithoutWatchdog, .withoutWatchdog,
+            .releasedWithoutWatchdog, .cannotBePrimary, .leaderKeyGone, .promotionLost, .jobLost:
+            true
+        case .lockHeldByOtherAgent, .releasedUnverifiedLock, .reclaimingLock, .repairingRestoredKeys,
+            .releasedRestoredLock, .waitingAfterRestore, .unconfirmedAfterRestore, .otherAgentInFailsafe,
+            .waitingInEmptyDCS:
+            true
+        case .storeSilent, .storeSilentLeaseValid, .continuingInFailsafe, .failsafeNotAccepted: true
+        case .leaderMissed, .leaderHeard, .sealed, .tooFewSeals, .enoughSeals, .leavesTakeover, .unheard, .replaced,
+            .mostAdvancedSuccessor:
+            true
+        case .stoppedToFailOver, .stoppedStartTimeout, .promotionStandsStill, .stoppedStartLostKey,
+            .stoppedUnresponsive, .inheritedPromotion, .suspendedTooLong,
+            .serverDoesNotAnswer, .releasedAfterFailedStart:
+            true
+        case .directoryVanished, .directoryInaccessible, .directoryUnreadable, .releasedEmptyDirectory,
+            .releasedInaccessibleDirectory, .releasedUnreadableDirectory, .releasedForeignIdentifier:
+            true
+        default: false
+        }
+    }
+
+    /// The key is given up because there is no data to lead with.
+    static func releasedWithoutData(_ directory: DataDirectory) -> Reason {
+        switch directory {
+        case .inaccessible: .releasedInaccessibleDirectory
+        case .unreadable: .releasedUnreadableDirectory
+        case .empty, .holds: .releasedEmptyDirectory
+        }
+    }
+}

@@ -1,0 +1,127 @@
+// A DCS that was restored from a backup or re-created has lost changes that the members have already seen.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// What this member knew before the DCS went back in time. It applies until a leader has rewritten the keys.
+package struct DCSRollback: Sendable, Hashable, Codable {
+    package var systemIdentifier: SystemIdentifier?
+    package var formerSync: SyncState
+    /// The timeline that the history recorded.
+    package var formerTimeline: Timeline?
+    /// The newest timeline that was recorded or claimed.
+    package var newestTimeline: Timeline?
+    package var formerLeader: MemberName?
+    /// Until then the former leader can accept writes, although the DCS does not show its lock.
+    package var formerLeaseEnd: Moment?
+    /// The holder of the leader lock in the restored DCS.
+    package var staleLeader: MemberName?
+    package var staleSyncVersion: KeyVersion?
+    /// Set if this member was the leader: until then it may take the lock back.
+    package var reclaimDeadline: Moment?
+
+    package init(formerSync: SyncState) { self.formerSync = formerSync }
+
+    /// A lock that anyone else has acquired since the restore is respected.
+    package func allowsReclaim(from holder: MemberName?, at now: Moment) -> Bool {
+        reclaimDeadline.map { now < $0 } == true && (holder == nil || holder == staleLeader)
+    }
+}
+
+/// Compares each view of the DCS with values that only grow: key versions and timeline numbers.
+package struct RollbackDetector: Sendable, Hashable {
+    package private(set) var rollback: DCSRollback?
+    private var sync = SyncState.none
+    private var successorsVersion: KeyVersion?
+    /// Only a leader writes a missing `config` again, whereas any member can write `initialize`.
+    private var configurationVersion: KeyVersion?
+    private var recordedTimeline: Timeline?
+    private var newestTimeline: Timeline?
+    private var systemIdentifier: SystemIdentifier?
+    private var leader: MemberName?
+    /// Since when `leader` has held the lock, counted from the rollback at the earliest.
+    private var leaderSince: Moment?
+
+    package init() {}
+
+    /// Whether `view` lacks a change that this member has read or written. This proves a rollback only if `view` was read
+    /// from the DCS's quorum after this value was copied.
+    package func isAhead(of view: Cluster) -> Bool {
+        // A leader deletes `successors` when etcd is full, so only an older version of that key counts.
+        let successors = view.successors.version ?? successorsVersion
+        let configuration = view.configuration?.version
+        return view.sync.version.precedes(sync.version) || successors.precedes(successorsVersion)
+            || configuration.precedes(configurationVersion) || view.newestTimeline < newestTimeline ?? Timeline(1)
+            || systemIdentifier != nil && view.initialize == .absent
+    }
+
+    /// - Parameter reclaimDeadline: Until when this member may accept writes, if it is the leader.
+    package mutating func recordRollback(to view: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
+        // After a second restore, what the first one brought back is no knowledge worth keeping.
+        let isSyncStale = rollback.map { $0.staleSyncVersion == sync.version } ?? false
+        var new = DCSRollback(formerSync: isSyncStale ? rollback?.formerSync ?? sync : sync)
+        new.systemIdentifier = rollback?.systemIdentifier ?? systemIdentifier
+        new.formerTimeline = [recordedTimeline, rollback?.formerTimeline].compactMap(\.self).max()
+        new.newestTimeline = [newestTimeline, rollback?.newestTimeline].compactMap(\.self).max()
+        new.formerLeader = rollback?.formerLeader ?? leader
+        if new.formerLeader != nil, view.leaderName != new.formerLeader { new.formerLeaseEnd = now + ttl }
+        (new.staleLeader, new.staleSyncVersion) = (view.leaderName, view.sync.version)
+        // A newer timeline shows that another member was promoted after this one.
+        if view.newestTimeline <= newestTimeline ?? Timeline(1) { new.reclaimDeadline = reclaimDeadline }
+        self = RollbackDetector()
+        rollback = new
+    }
+
+    package mutating func observe(_ view: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
+        recordWrite(view.sync)
+        recordWrite(view.successors)
+        recordClaim(view.newestTimeline)
+        recordedTimeline = view.timeline
+        configurationVersion = view.configuration?.version
+        systemIdentifier = view.initialize.identifier
+        // A new cluster under the same name, as after `patronictl remove`, owes nothing to the former one.
+        if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
+        if view.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (view.leaderName, now) }
+        guard let rollback, let leader, leader != me, !rollback.allowsReclaim(from: leader, at: now) else { return }
+        let isRewritten = view.sync.version != rollback.staleSyncVersion && view.sync.leader?.matches(leader) == true
+        let isAsBefore =
+            leader == rollback.formerLeader && view.sync.unversioned == rollback.formerSync.unversioned
+            && view.newestTimeline >= rollback.newestTimeline ?? Timeline(1)
+        // A restored lock that nobody renews expires within one ttl.
+        let isRenewed = leaderSince.map { now - $0 > ttl * 2 } ?? false
+        if isRewritten || isAsBefore || isRenewed { self.rollback = nil }
+    }
+
+    /// A view that was requested before a write can arrive after it, so older versions are ignored.
+    package mutating func recordWrite(_ state: SyncState) {
+        if !state.version.precedes(sync.version) { sync = state }
+    }
+
+    package mutating func recordSyncVersion(_ version: KeyVersion?) {
+        if sync.version.precedes(version) { sync.version = version }
+    }
+
+    package mutating func recordWrite(_ successors: TakeoverList) {
+        if successorsVersion.precedes(successors.version) { successorsVersion = successors.version }
+    }
+
+    package mutating func recordClaim(_ timeline: Timeline) {
+        newestTimeline = max(newestTimeline ?? timeline, timeline)
+    }
+
+    /// This member is the leader, and has rewritten its keys.
+    package mutating func recordRepair() { rollback = nil }
+}
+
+extension KeyVersion? {
+    /// Whether a key that had the `later` version is now absent or older.
+    package func precedes(_ later: KeyVersion?) -> Bool {
+        guard let later = later?.number else { return false }
+        return self == nil || self?.number ?? later < later
+    }
+}
+
+extension Cluster {
+    /// The newest timeline that the DCS has recorded or given to a promotion.
+    package var newestTimeline: Timeline { Swift.max(timeline ?? Timeline(1), claimedTimeline ?? Timeline(1)) }
+}

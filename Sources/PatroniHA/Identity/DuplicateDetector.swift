@@ -1,0 +1,126 @@
+// Detects another running agent with this member's name, and decides which of the two keeps the name.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// Why this agent must not act under its member's name.
+package enum NameConflict: String, Sendable, Hashable, Codable {
+    /// The leader lock has this name, but was acquired by an agent of another origin, which might still be running.
+    case lockHeldByOtherAgent
+    /// Another agent with this name is running, and it is the original.
+    case duplicate
+}
+
+/// The evidence is the member key, because two agents that share a DCS cannot always reach each other. A running agent
+/// rewrites its key whenever the key differs from its own state. So if the key returns to another agent repeatedly, after
+/// this agent has written it, that agent is running. A single return proves nothing: it can be a delayed write of a dead
+/// agent, or a restored DCS.
+package struct DuplicateDetector: Sendable, Hashable {
+    /// Another agent that uses this member's name.
+    package struct Report: Sendable, Hashable {
+        /// Nil for Patroni and for older builds.
+        package var instance: AgentInstance?
+        package var at: Moment
+    }
+
+    package private(set) var own: AgentInstance
+    package private(set) var conflict: NameConflict?
+    /// The other agent that was last proven to run.
+    package private(set) var report: Report?
+    /// A postmaster from before this agent shows that its predecessor ran on this host. Nil until the first cycle.
+    private var foundPostmaster: Bool?
+    private var hasSeenDCS = false
+    private var hasEverWritten = false
+    /// This agent has written the member key since it last counted a return.
+    private var hasWritten = false
+    /// The leader lock was free, or another member's, in the last view.
+    private var wasLockElsewhere = false
+    private var isWaitingForOrigin = false
+    /// Until then an agent that has just acquired the lock under this name has time to publish its member key.
+    private var publicationDeadline: Moment?
+    private var returnCount = 0
+    private var lastReturn: Report?
+
+    package init(_ own: AgentInstance) { self.own = own }
+
+    /// Only the first call has an effect. It must come before this agent starts PostgreSQL.
+    package mutating func recordFirstStatus(_ status: ServerStatus) {
+        foundPostmaster = foundPostmaster ?? status.hasPostmaster
+    }
+
+    /// - Parameters:
+    ///   - cluster: A view that includes this agent's last write of the member key.
+    ///   - claimsLock: This process has a valid lease, or has requested the leader lock.
+    package mutating func observe(_ cluster: Cluster, me: MemberName, claimsLock: Bool, at now: Moment, ttl: Duration) {
+        guard conflict != .duplicate else { return }
+        let key = cluster.member(me)
+        if !hasSeenDCS, let earlier = key?.instance, earlier.id != own.id { own.follow(earlier) }
+        hasSeenDCS = true
+        let isUnclaimed = cluster.leaderName == me && !claimsLock
+        if isUnclaimed, wasLockElsewhere { publicationDeadline = now + .seconds(3) }
+        wasLockElsewhere = cluster.leaderName != me
+        isWaitingForOrigin = isUnclaimed && (isWaitingForOrigin || isOfOtherOrigin(key, cluster))
+        let isWaiting = isWaitingForOrigin || isUnclaimed && now < publicationDeadline ?? now
+        conflict = isWaiting ? .lockHeldByOtherAgent : nil
+        guard let key else { return }
+        if key.instance?.id == own.id {
+            if let contender = key.contender { report = Report(instance: contender, at: now) }
+            return
+        }
+        guard hasWritten, key.contender == nil else { return }
+        hasWritten = false
+        guard countReturn(to: key.instance, at: now, ttl: ttl) else { return }
+        report = lastReturn
+        let isOnlyLeader = claimsLock && key.role != .primary
+        if isWaitingForOrigin || !isOnlyLeader && key.instance?.precedes(own) != false { conflict = .duplicate }
+    }
+
+    private func isOfOtherOrigin(_ key: Member?, _ cluster: Cluster) -> Bool {
+        if let instance = key?.instance { return instance.origin != own.origin }
+        if foundPostmaster == true { return false }
+        // On Kubernetes, where locks have no session, a re-created pod has no member key and its predecessor is gone.
+        return key != nil || cluster.leader?.session != nil && !hasEverWritten
+    }
+
+    /// Returns true when the key has returned to the same agent often enough to prove that it is running.
+    private mutating func countReturn(to instance: AgentInstance?, at now: Moment, ttl: Duration) -> Bool {
+        let isRepeated = lastReturn.map { $0.instance?.id == instance?.id && now - $0.at < ttl * 2 } ?? false
+        returnCount = isRepeated ? returnCount + 1 : 1
+        lastReturn = Report(instance: instance, at: now)
+        // A predecessor on this host can have left several writes on a slow network.
+        return returnCount >= (instance?.origin == own.origin ? 4 : 2)
+    }
+
+    /// What to write into the member key, or nil to leave it alone. While another agent might hold the leader lock, its
+    /// key keeps its addresses and only gains a `contender`, which the other agent reports and removes.
+    package func publication(of member: Member, over stored: Member?) -> Member? {
+        if conflict == .duplicate { return nil }
+        if isWaitingForOrigin { return stored?.contended(by: own) }
+        // The other agent's key must remain visible until the next view.
+        if conflict != nil { return nil }
+        var member = member
+        member.instance = own
+        return member
+    }
+
+    package mutating func recordWrite() { (hasWritten, hasEverWritten) = (true, true) }
+
+    /// A restored member key or leader lock is not a write of another agent.
+    package mutating func recordRollback() { (hasWritten, lastReturn, wasLockElsewhere) = (false, nil, false) }
+}
+
+extension Member {
+    package func contended(by instance: AgentInstance) -> Member {
+        var member = self
+        member.contender = instance
+        return member
+    }
+}
+
+extension DuplicateDetector.Report {
+    package func text(_ me: MemberName) -> String {
+        let other = instance.map { "instance \($0.id)" } ?? "Patroni or an older version"
+        return "another agent (\(other)) is using the member name \"\(me)\". "
+            + "If a host was cloned, stop patroni on the clone or give it a different name"
+    }
+}

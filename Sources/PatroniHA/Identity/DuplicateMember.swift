@@ -1,0 +1,32 @@
+// Another agent has this member's name, or might have: a cloned host, or this host before a reboot.
+
+import PatroniClusterModel
+
+enum DuplicateMember {
+    static let table = RuleTable(
+        "duplicate-member", "Another agent uses this member's name, or holds the leader lock under it.",
+        when: { $0.observation.nameConflict != nil },
+        [
+            Rule("exit", "The other agent is running and is the original, so this one stops PostgreSQL and exits.") {
+                now in
+                now.observation.nameConflict == .duplicate ? .halt(.nameIsTaken) : nil
+            },
+            Rule("job", "Without a lease no job can start a primary, so a running job may finish.") { now in
+                now.job.map { .settled(.jobInProgress($0), again: .seconds(1)) }
+            },
+            Rule("stop-primary", "The holder of the lock might accept writes, so this server must not.") { now in
+                guard now.mayBeWritable, !now.isPaused else { return nil }
+                return .act(.begin(.demote(.immediateWithoutKey)), because: .lockHeldByOtherAgent)
+            },
+            Rule("start-read-only", "After a reboot the lock expires, and a running replica can win the election.") {
+                now in
+                guard now.server == .stopped, now.control != nil, !now.isPaused,
+                    now.memory.startFailure.flatMap(now.backoff) == nil
+                else { return nil }
+                return .act(.begin(.start(.standby(.nobody))), because: .lockHeldByOtherAgent)
+            },
+            Rule("wait", "The lock is not renewed here: it expires unless its holder is running.") { _ in
+                .settled(.lockHeldByOtherAgent, again: .seconds(1))
+            },
+        ])
+}

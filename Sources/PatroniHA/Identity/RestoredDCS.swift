@@ -1,0 +1,116 @@
+// The DCS was restored from a backup or re-created: the leader repairs it, and an election does not rely on it.
+
+import PatroniClusterModel
+import PatroniSupport
+
+enum RestoredDCS {
+    static let table = RuleTable(
+        "restored-dcs", "The DCS has lost changes that this member has seen, and no leader has rewritten the keys.",
+        when: { $0.observation.rollback != nil && $0.cluster != nil && $0.job?.isDemotion != true },
+        [
+            Rule(
+                "reclaim",
+                "No other member is promoted while this leader's lease is valid, so the restored lock is out of date."
+            ) { now in
+                guard !now.holdsLeaderKey, now.facts.acquisition == nil, now.leaseLeft > .zero || now.isPrimary,
+                    now.observation.rollback?.allowsReclaim(from: now.leader, at: now.observation.now) == true
+                else { return nil }
+                return .act(.reclaimLeaderKey, because: .reclaimingLock)
+            },
+            Rule("repair", "The restored /sync can list replicas that lack acknowledged commits.") { now in
+                let leads = now.facts.renewal == .held && now.memory.isLockUnverified != true
+                guard leads || now.facts.acquisition == .held, !now.did(.repairRestoredKeys) else { return nil }
+                return .act(.repairRestoredKeys, because: .repairingRestoredKeys)
+            },
+            Rule("read-again", "This cycle's view is out of date, and a promotion must wait for the repair.") { now in
+                let mightPromote = now.did(.repairRestoredKeys) && !now.isPrimary && now.job == nil
+                guard now.did(.reclaimLeaderKey) || mightPromote else { return nil }
+                return .settled(.repairingRestoredKeys, again: .milliseconds(100))
+            },
+        ])
+
+    /// Conditions in addition to those of an ordinary election. A manual failover overrides them.
+    static let electionRules: [Rule] = [
+        Rule(
+            "empty-dcs",
+            "No leader has written to this DCS yet, so a replica waits one ttl for a primary that has a lease from the former one."
+        ) { now in
+            guard now.observation.rollback == nil, now.cluster?.configuration == nil, now.memory.ownTimeline == nil,
+                !now.isStandbyCluster, !LeaderRace.isManualFailoverToUs(now), let since = now.memory.unlockedSince,
+                now.isWithin(now.settings.ttl, of: since)
+            else { return nil }
+            return .settled(
+                .waitingInEmptyDCS(left: since + now.settings.ttl - now.observation.now), again: .seconds(1))
+        },
+        afterRollback(
+            "ask-after-restore", "After a restore of the DCS, only the members know which of them is current."
+        ) {
+            now, _ in
+            now.facts.peers == nil && !now.others.isEmpty ? .ask(.statusOfPeers) : nil
+        },
+        afterRollback("former-lease", "The leader from before the restore accepts writes until its lease expires.") {
+            now, rollback in
+            guard let leader = rollback.formerLeader, leader != now.me, let end = rollback.formerLeaseEnd,
+                now.observation.now < end,
+                now.facts.peers?.first(where: { $0.name == leader })?.answer?.isInRecovery != true
+            else { return nil }
+            return .settled(.waitingAfterRestore(leader, left: end - now.observation.now), again: .seconds(1))
+        },
+        afterRollback("former-timeline", "The history recorded a newer timeline before the restore.") { now, rollback in
+            guard !now.isStandbyCluster, let recorded = rollback.formerTimeline, let own = now.timeline, own < recorded
+            else { return nil }
+            return .settled(.olderTimeline(own: own, recorded: recorded), again: .seconds(1))
+        },
+        afterRollback("ahead-after-restore", "Every member that is ahead counts, whether or not /sync lists it.") {
+            now, _ in
+            let better = now.facts.peers?.first { peer in
+                isAhead(peer, now)
+                    && (peer.answer?.isInRecovery == false || now.candidacy.lastingObstacle(for: peer) == nil)
+            }
+            return better.map { .settled($0.reasonToDefer, again: .seconds(1)) }
+        },
+        afterRollback(
+            "unconfirmed-after-restore",
+            "Enough members of the last /sync that this member saw must respond and not be ahead of it."
+        ) { now, rollback in
+            guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }
+            // Unless its timeline is out of date, the DCS might hold a /sync that was written after the restore.
+            let isStale = cluster.newestTimeline < rollback.newestTimeline ?? Timeline(1)
+            let lists = isStale ? [rollback.formerSync] : [rollback.formerSync, cluster.sync]
+            guard let list = lists.first(where: { !isConfirmed(by: $0, now) }) else { return nil }
+            let names = ([list.leader].compactMap(\.self) + list.standbys).filter { !$0.matches(now.me) }
+            return .settled(.unconfirmedAfterRestore(names), again: .seconds(1))
+        },
+    ]
+
+    private static func afterRollback(
+        _ name: String, _ sentence: String, decide: @escaping @Sendable (Situation, DCSRollback) -> Decision?
+    ) -> Rule {
+        Rule(name, sentence) { now in
+            guard let rollback = now.observation.rollback, !LeaderRace.isManualFailoverToUs(now) else { return nil }
+            return decide(now, rollback)
+        }
+    }
+
+    private static func isAhead(_ peer: PeerStatus, _ now: Situation) -> Bool {
+        guard let answer = peer.answer, let position = answer.position else { return false }
+        if !answer.isInRecovery { return true }
+        // The replicas of a standby cluster keep receiving WAL, so their LSNs cannot be compared exactly.
+        if now.isStandbyCluster { return false }
+        if let theirs = answer.timeline, let own = now.timeline, theirs != own { return theirs > own }
+        return position > now.position
+    }
+
+    /// Every acknowledged commit is on the leader of `sync`, and on at least one of any `quorum + 1` of its standbys.
+    private static func isConfirmed(by sync: SyncState, _ now: Situation) -> Bool {
+        guard let leader = sync.leader else { return true }
+        let behind = (now.facts.peers ?? []).filter { $0.answer?.position != nil && !isAhead($0, now) }
+        let covered = behind.map(\.name) + [now.me]
+        return covered.contains { $0.matches(leader) } || covered.count(where: sync.hasStandby) > sync.quorum
+    }
+}
+
+extension PeerStatus {
+    /// The reason not to lead when this peer is ahead.
+    var reasonToDefer: Reason { answer?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name) }
+}

@@ -1,0 +1,22 @@
+// The agent has suspended the primary, because another member might take over before the lease expires.
+
+import PatroniClusterModel
+
+/// A suspended server serves nobody. Normally the standbys respond, the DCS accepts a write or the lease expires, and each of
+/// these ends the suspension. None of them happens if the lease is extended while the DCS accepts no writes, or in maintenance
+/// mode.
+enum Suspension {
+    static let table = RuleTable(
+        "suspension", "The agent has suspended PostgreSQL to prevent split-brain.",
+        when: { $0.observation.suspendedSince != nil && $0.server.hasPostmaster && $0.job == nil },
+        [
+            Rule(
+                "too-long",
+                "A primary that cannot be resumed within ttl is restarted as a replica, which can serve reads. This also applies in maintenance mode."
+            ) { now in
+                guard !now.isWithin(now.settings.ttl, of: now.observation.suspendedSince) else { return nil }
+                let demotion: Demotion = now.holdsLeaderKey ? .immediate : .immediateWithoutKey
+                return .act(.begin(.demote(demotion)), because: .suspendedTooLong)
+            }
+        ])
+}

@@ -1,0 +1,15 @@
+// The slots over which Citus moves shards from node to node.
+
+import PatroniClusterModel
+
+extension ExistingSlot {
+    /// `citus_shard_move_slot_1_2`, with two or three numbers, and the plugin that goes with it (HA-285).
+    func belongsToCitus(in database: String) -> Bool {
+        [("citus_shard_move_slot_", "pgoutput"), ("citus_shard_split_slot_", "citus")].contains { beginning, plugin in
+            guard kind == .logical(database: database, plugin: plugin), name.hasPrefix(beginning) else { return false }
+            let numbers = name.dropFirst(beginning.count).split(separator: "_", omittingEmptySubsequences: false)
+            return (2...3).contains(numbers.count)
+                && numbers.allSatisfy { number in CitusGroup.number(number).map { $0 > 0 } ?? false }
+        }
+    }
+}

@@ -1,0 +1,104 @@
+// Decides when a replication slot that belongs to no member and to no setting is dropped.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// Patroni notices a slot that a user created only when it reloads its list of slots, as after a start of PostgreSQL or
+/// of the agent and at the end of maintenance mode (HA-289). Consumers rely on that, so such a slot is dropped only after
+/// one of those events, and only if it then stays unused. Every drop is announced in an earlier round.
+package struct UnmanagedSlots: Sendable, Hashable {
+    /// The server in one round.
+    package struct Server: Sendable, Hashable {
+        package var postmaster: Int32
+        /// As `server_version_num`.
+        package var version: Int
+        /// Another member is the leader, so consumers of the primary's slots do not return to this server.
+        package var isFollower: Bool
+
+        package init(postmaster: Int32, version: Int, isFollower: Bool) {
+            self.postmaster = postmaster
+            self.version = version
+            self.isFollower = isFollower
+        }
+    }
+
+    package struct Review: Sendable, Hashable {
+        /// The slots that can be dropped now.
+        package var due: Set<String> = []
+        package var warnings: [String] = []
+    }
+
+    private enum State: Sendable, Hashable {
+        case kept
+        /// Unused since an event. A change of `position` is use, too: consumers that poll are rarely seen active.
+        case idle(since: Moment, position: LSN?)
+        /// The agent managed the slot until its member or its setting was removed.
+        case retired
+    }
+
+    private var states: [String: State] = [:]
+    private var managed: Set<String> = []
+    /// The postmaster of the last round. Nil before the first round and after maintenance mode.
+    private var postmaster: Int32?
+
+    package init() {}
+
+    package mutating func enterMaintenanceMode() { postmaster = nil }
+
+    /// - Parameters:
+    ///   - slots: The existing slots that `ignore_slots` does not match.
+    ///   - grace: How long a consumer has to reconnect after an event.
+    package mutating func review(
+        _ slots: [ExistingSlot], wanted: WantedSlots, on server: Server, grace: Duration, at now: Moment
+    ) -> Review {
+        let isAfterEvent = postmaster != server.postmaster
+        let wantedNames = Set(wanted.physical.keys).union(wanted.logical.keys)
+        var review = Review()
+        var next: [String: State] = [:]
+        for slot in slots where !wantedNames.contains(slot.name) {
+            let (old, position) = (states[slot.name], slot.confirmed ?? slot.restart)
+            var state = State.kept
+            if old == .retired || managed.contains(slot.name) {
+                state = .retired
+                if old == .retired { review.due.insert(slot.name) }
+            } else if !slot.isActive, !slot.isNeededByPostgres(on: server) {
+                if isAfterEvent {
+                    state = .idle(since: now, position: position)
+                } else if case .idle(let since, let before)? = old, before == position {
+                    state = .idle(since: since, position: before)
+                    if server.isFollower || now - since >= grace { review.due.insert(slot.name) }
+                }
+            }
+            next[slot.name] = state
+            if state != old { review.warnings.append(Self.warning(slot, state, server, grace)) }
+        }
+        (states, managed, postmaster) = (next, wantedNames, server.postmaster)
+        return review
+    }
+
+    private static func warning(_ slot: ExistingSlot, _ state: State, _ server: Server, _ grace: Duration) -> String {
+        let subject = "replication slot \"\(slot.name)\""
+        let unlisted = "\(subject) is not listed in slots or ignore_slots and will be dropped"
+        return switch state {
+        case .retired: "\(subject) no longer belongs to a member or a setting and will be dropped when it is inactive"
+        case .idle where server.isFollower: unlisted
+        case .idle: "\(unlisted) unless it is used within \(grace.wholeSeconds) s"
+        case .kept where slot.isNeededByPostgres(on: server):
+            "\(subject) was created by PostgreSQL for a subscription and retains WAL until the subscription drops it"
+        case .kept: "\(unlisted) if it is unused after a restart or after maintenance mode"
+        }
+    }
+}
+
+extension ExistingSlot {
+    /// A table synchronization slot, `pg_SUBSCRIPTION_sync_TABLE_SYSTEMID`, is inactive for as long as the table is being
+    /// copied, and only the subscriber can tell when that is over. Before version 16 a standby cannot serve one.
+    fileprivate func isNeededByPostgres(on server: UnmanagedSlots.Server) -> Bool {
+        if name == "pg_conflict_detection" { return true }
+        let parts = name.split(separator: "_")
+        guard kind != .physical, !isLost, parts.count == 5, parts[0] == "pg", parts[2] == "sync",
+            [parts[1], parts[3], parts[4]].allSatisfy({ UInt64($0) != nil })
+        else { return false }
+        return !server.isFollower || server.version >= 160_000
+    }
+}

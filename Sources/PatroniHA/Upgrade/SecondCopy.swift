@@ -1,0 +1,26 @@
+// Whether the upgraded cluster has an up-to-date replica, which makes copies of the old cluster dispensable.
+
+import PatroniClusterModel
+
+/// Members publish their positions at different moments, so under load a replica might never appear level with the leader. A
+/// replica counts once it has replayed a position that the leader published earlier.
+package struct SecondCopy: Sendable {
+    private var target: (cluster: SystemIdentifier?, position: LSN)?
+
+    package init() {}
+
+    /// The replicas that stream the new cluster and have caught up.
+    package mutating func replicas(in cluster: Cluster) -> [Member] {
+        // A member key from before the upgrade has an old timeline.
+        guard let plan = cluster.upgrade, plan.isOpen, let leader = cluster.leaderMember, leader.isRunning,
+            leader.role == .primary, let timeline = leader.timeline, plan.oldTimeline.map({ timeline > $0 }) ?? true,
+            let position = leader.position
+        else { return [] }
+        let wanted = target.flatMap { $0.cluster == plan.newIdentifier ? $0.position : nil } ?? position
+        target = (plan.newIdentifier, wanted)
+        return cluster.members.filter { member in
+            member.name != leader.name && member.isRunning && member.replicationState == "streaming"
+                && member.timeline == timeline && (member.replayedPosition ?? .zero) >= wanted
+        }
+    }
+}

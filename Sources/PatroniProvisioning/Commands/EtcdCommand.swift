@@ -1,0 +1,144 @@
+// `patroni etcd`: snapshots of the etcd cluster that `init` and `join` have set up.
+
+import ArgumentParser
+import PatroniPlatform
+import PatroniSupport
+
+struct EtcdCommand: MachineCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "patroni etcd",
+        abstract: "Save or restore a snapshot of the etcd cluster that patroni init has set up.",
+        subcommands: [EtcdSnapshotCommand.self, EtcdRestoreCommand.self, EtcdStartCheckCommand.self])
+
+    func carryOut() async throws(MachineFailure) {
+        throw MachineFailure("no command specified\nHINT: Run \"patroni etcd --help\".")
+    }
+
+    fileprivate static func requireMember(_ host: Host) throws(MachineFailure) -> MachineRecord {
+        let node = try MachineRecord.require(host.layout)
+        guard node.runsEtcd else { throw MachineFailure("cluster \"\(node.scope)\" uses an external DCS") }
+        guard node.stage == .member else {
+            throw MachineFailure(
+                "this node is not a full member\nHINT: Complete \"patroni init\", \"join\" or \"leave\" first.")
+        }
+        return node
+    }
+}
+
+struct EtcdSnapshotCommand: MachineCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "snapshot", abstract: "Save a snapshot in /var/lib/patroni/snapshots and print its path.")
+
+    func carryOut() async throws(MachineFailure) {
+        try await Host.changing { host throws(MachineFailure) in
+            let admin = try EtcdAdmin(host, try EtcdCommand.requireMember(host))
+            let url = try admin.voter(in: try await admin.survey())
+            host.say(try await EtcdSnapshots(host: host).take(from: url, label: "manual"))
+        }
+    }
+}
+
+struct EtcdRestoreCommand: MachineCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore", abstract: "Replace this node's etcd data with a snapshot.",
+        discussion: """
+            Run this command with the same file on every node, including witnesses, and keep the agents running. The \
+            snapshot takes effect when a majority of the nodes has been restored. The previous data is kept. If the \
+            command is interrupted, run it again.
+            """)
+
+    @Argument(
+        help: "The snapshot file.", completion: .file(),
+        transform: {
+            guard let path = FileReading.realPath($0) else { throw ValidationError("the file does not exist") }
+            return path
+        })
+    var file: String
+
+    @Option(help: "To restore the same file again, specify a new number, the same on every node.")
+    var attempt = 1
+
+    @Flag(help: "Accept a file without a checksum, such as a copy of etcd's member/snap/db.")
+    var skipHashCheck = false
+
+    @Flag(help: "Continue even if no primary is running and some agents do not respond. This can lose commits.")
+    var force = false
+
+    @Flag(name: .shortAndLong, help: "Do not prompt for confirmation.")
+    var yes = false
+
+    func carryOut() async throws(MachineFailure) {
+        try await Host.changing { host throws(MachineFailure) in
+            let node = try EtcdCommand.requireMember(host)
+            let snapshot = SnapshotFile(host: host, path: file, skipsHashCheck: skipHashCheck)
+            let restore = try await EtcdRestore(snapshot, on: node, attempt: attempt)
+            if try restore.isComplete() {
+                host.say("This snapshot is already restored on \(node.name). To restore it again, use --attempt.")
+            } else {
+                try await host.withScratch { scratch throws(MachineFailure) in
+                    try await restore.rehearse(in: scratch, force: force)
+                }
+                host.say(
+                    "This stops etcd on \(node.name) and replaces its data with the snapshot. All changes since the "
+                        + "snapshot are reverted, including those to the dynamic configuration.\n"
+                        + "The etcd voters are \(restore.voters.listed("and")).")
+                try await host.confirm(unless: yes)
+                try await replaceData(restore, host)
+            }
+            try await host.services.switchOn(Services.etcd)
+            let others = restore.voters.filter { $0 != node.address }
+            host.say(
+                "Restore \(restore.id) is complete on \(node.name). "
+                    + (await restore.waitForQuorum()
+                        ? "The restored etcd cluster has quorum."
+                        : "This member does not have quorum yet. If most nodes are already restored, check "
+                            + "\"journalctl -u patroni-etcd\"."))
+            if others.isEmpty { return }
+            host.say(
+                "Unless you have done so, run the same command with the same file on \(others.listed("and")). It must print "
+                    + "the same restore ID. Do not restart any agent until \"patronictl list\" shows a leader.")
+        }
+    }
+
+    private func replaceData(_ restore: EtcdRestore, _ host: Host) async throws(MachineFailure) {
+        try await host.services.stop(Services.etcd)
+        do throws(MachineFailure) {
+            if let kept = try await restore.replaceData() { host.say("The previous data is kept in \(kept).") }
+        } catch {
+            // The unit's start check lets etcd start only if its previous data is still in place.
+            try? await host.services.switchOn(Services.etcd)
+            throw error
+        }
+    }
+}
+
+struct EtcdStartCheckCommand: MachineCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check-start", abstract: "Check that etcd can be started; patroni-etcd.service runs this.",
+        shouldDisplay: false)
+
+    func carryOut() async throws(MachineFailure) {
+        try Self.check(Layout(), installed: await EtcdUpgradePath.installedVersion(Tools()))
+    }
+
+    static func check(_ layout: Layout, installed: String?) throws(MachineFailure) {
+        if try RestoreJournal.read(layout).isReplacingData {
+            throw MachineFailure("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
+        }
+        // Without its data, a member bootstraps a second cluster, or joins a restored one under an ID that the restore reuses.
+        if EtcdUpgradePath.recorded(layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
+            OwnedFile.isEmpty(layout.etcdData + "/member/wal")
+        {
+            throw MachineFailure(
+                "cannot start etcd: its data in \"\(layout.etcdData)\" has been lost\nHINT: If etcd has quorum, remove "
+                    + "this node and join it again. Otherwise run \"patroni etcd restore\" on every node.")
+        }
+        // etcd itself decides whether its data allows a downgrade.
+        guard let installed, let path = EtcdUpgradePath.recorded(layout), !path.isDowngrade(to: installed),
+            let obstacle = path.obstacle(to: installed)
+        else { return }
+        throw MachineFailure(
+            "cannot start etcd \(installed) on the data of etcd \(path.own)\nHINT: \(obstacle) If the versions in "
+                + "\"\(EtcdUpgradePath.file(layout))\" are out of date, delete that file.")
+    }
+}

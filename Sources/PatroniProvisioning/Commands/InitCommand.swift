@@ -1,0 +1,204 @@
+// `patroni init CLUSTER`: from a bare machine to a primary that takes writes.
+
+import ArgumentParser
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPostgres
+import PatroniSupport
+
+struct InitCommand: MachineCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "patroni init", abstract: "Begin a cluster on this machine.",
+        discussion: """
+            Makes certificates, passwords, a member of etcd, a database and /etc/patroni/patroni.yml, starts the \
+            services, and prints the command for further machines. It says what it will do and asks first. When it is \
+            interrupted, repeat it.
+            """)
+
+    @Argument(help: "The cluster's name.")
+    var cluster: String
+
+    @OptionGroup var options: MachineOptions
+
+    @Flag(help: "Make the PostgreSQL server that runs here the first member; it is restarted once.")
+    var adopt = false
+
+    @Flag(help: "With --adopt, continue although unlogged tables and sequences are reset.")
+    var acceptDataLoss = false
+
+    @Flag(help: "Commits wait for a standby once there is one: a failover loses none, and takes seconds.")
+    var synchronous = false
+
+    @Option(help: "The new database's locale; every machine has to have it. (default: C.UTF-8)")
+    var locale: String?
+
+    @Option(help: "Use this etcd: [https://]HOST:PORT,… Its login and certificates come from PATRONI_ETCD3_*.")
+    var etcd: String?
+
+    @Option(help: "Use this Consul agent: [https://]HOST:PORT. Its token and certificates come from PATRONI_CONSUL_*.")
+    var consul: String?
+
+    @Option(help: "Use this ZooKeeper: HOST:PORT,… Further settings come from PATRONI_ZOOKEEPER_*.")
+    var zookeeper: String?
+
+    @Flag(name: .shortAndLong, help: "Don't ask.")
+    var yes = false
+
+    func validate() throws {
+        if [etcd, consul, zookeeper].count(where: { $0 != nil }) > 1 {
+            throw ValidationError("--etcd, --consul and --zookeeper exclude each other")
+        }
+        if adopt, locale != nil || options.dataDir != nil || options.binDir != nil {
+            throw ValidationError("with --adopt the running server decides on --locale, --data-dir and --bin-dir")
+        }
+    }
+
+    func carryOut() async throws(MachineFailure) {
+        try MachineRecord.check(cluster, as: "the cluster's name")
+        let store = try store(variables: ProcessEnvironment.read())
+        try await Host.changing { host throws(MachineFailure) in
+            try await host.services.requireUnits()
+            var setup: Setup
+            let known = try MachineRecord.read(host.layout)
+            if let known {
+                try await NodeMembership(host: host, machine: known).requireMember()
+                let isSame = known.role == .founder && known.scope == cluster && known.runsEtcd == (store == nil)
+                try options.check(against: known, isSameCommand: isSame && known.plan?.adopts ?? adopt == adopt)
+                setup = Setup(host: host, machine: known)
+            } else {
+                let (machine, changes) = try await plan(host, store)
+                host.say(Setup.announcement(machine, host.layout) + changes.map { "\n  - \($0)" }.joined())
+                try await host.confirm(unless: yes)
+                setup = Setup(host: host, machine: machine)
+            }
+            let machine = try await setup.run()
+            host.say("To add a node, run this command on it:\n")
+            let entry = try await TokenCommand.open(host, reusing: TokenFile(host: host).valid.last)
+            host.say(
+                "    \(TokenCommand.joinCommand(machine, entry.token))\n\nThe token is valid until \(TokenCommand.words(entry.ends))."
+            )
+            host.say(Self.connectionHelp(try LocalMember(host).settings, host.layout))
+        }
+    }
+
+    static func connectionHelp(_ settings: JSONObject, _ layout: Layout) -> String {
+        let postgres = settings["postgresql"]
+        let (address, port) =
+            Endpoint.split(postgres?["connect_address"]?.string ?? "", defaultPort: 5432) ?? ("", 5432)
+        let user = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
+        // An adopted server can have a certificate from another CA.
+        let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberIdentity)
+        let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.authority)" : "sslmode=require"
+        return """
+
+            To connect on this node, and to show the cluster's status:
+
+                runuser -u postgres -- psql -p \(port)
+                patronictl list
+
+            To connect from another host\(usesClusterCA ? ", with a copy of the CA certificate" : ""):
+
+                psql "host=\(address) port=\(port) user=\(user) dbname=postgres \(tls) target_session_attrs=read-write"
+
+            The password is postgresql.authentication.superuser.password in \(layout.memberFile).
+            List every database node in host=, separated by commas, so that clients find the primary after a failover.
+            """
+    }
+
+    /// The section of a store that is there; nil: the cluster gets its own etcd.
+    func store(variables: [String: String]) throws(MachineFailure) -> JSONObject? {
+        let given = [("etcd3", etcd), ("consul", consul), ("zookeeper", zookeeper)].compactMap { name, text in
+            text.map { (name, $0) }
+        }
+        guard let (name, text) = given.first else { return nil }
+        let servers = text.split(separator: ",").map { String($0.filter { !$0.isWhitespace }) }
+        let isTLS = servers.contains { $0.hasPrefix("https://") }
+        let hosts = servers.map { String($0.trimmingPrefix("https://").trimmingPrefix("http://").prefix { $0 != "/" }) }
+        guard let first = hosts.first, name != "consul" || hosts.count == 1,
+            hosts.allSatisfy({ Endpoint.split($0, defaultPort: 1) != nil })
+        else { throw MachineFailure("\(text) names no server of the store: write HOST:PORT, as --help shows") }
+        var section: JSONObject = name == "consul" ? ["host": .string(first)] : ["hosts": JSON(words: hosts)]
+        if isTLS {
+            section.apply(
+                patch: name == "zookeeper" ? ["use_ssl": true] : [name == "consul" ? "scheme" : "protocol": "https"])
+        }
+        // etcd's login counts only beside a variable that names its servers.
+        let all = variables.merging(["PATRONI_ETCD3_HOSTS": first]) { $1 }
+        let loader = ConfigurationLoader(path: nil, environment: all)
+        let extras = try MachineFailure.catching { try loader.load(allowsNothing: true).values }
+        var tree: JSONObject = [name: extras[name] ?? [:]]
+        tree.apply(patch: [name: .object(section), "namespace": extras["namespace"] ?? .null])
+        return tree
+    }
+
+    private func plan(_ host: Host, _ store: JSONObject?) async throws(MachineFailure) -> (
+        MachineRecord, changes: [String]
+    ) {
+        try Inspection.require(["openssl"], from: .openssl)
+        var machine = MachineRecord(
+            scope: cluster, name: try options.memberName(),
+            address: try OwnAddresses.here.choose(given: options.address),
+            role: .founder, runsEtcd: store == nil, stage: .member)
+        let (inspection, port) = (Inspection(host: host), options.port ?? 5432)
+        var plan = SetupPlan()
+        var database = MemberSettings.Database(
+            dataDirectory: options.dataDirectory(scope: cluster), programs: "", port: port)
+        var adoption: Adoption?
+        if adopt {
+            let found = try await Adoption(LocalSQL(host: host, port: port))
+            (adoption, plan.adopts) = (found, true)
+            database.dataDirectory = found.dataDirectory
+            let debian = try await ResidentServer.debian(on: port, host)
+            plan.resident = debian?.isRunning == true ? debian : .other(in: found.dataDirectory)
+            try plan.resident?.requireEmptyEnvironment()
+            if !acceptDataLoss, try await found.hasUnloggedRelations(host.asPostgres) {
+                throw MachineFailure(
+                    "cannot adopt the server: its unlogged tables and sequences would be reset, as in every failover\n"
+                        + "HINT: Convert them with ALTER ... SET LOGGED, or add --accept-data-loss.")
+            }
+            plan.supersededFiles = found.supersededFiles
+        }
+        database.programs = try await inspection.programs(version: nil, given: adoption?.programs ?? options.binDir)
+        if let locale,
+            try await !host.tools.run(["env", "LC_ALL=\(locale)", "sh", "-c", "locale 2>&1"]).hasPrefix("LANG")
+        {
+            throw MachineFailure("this machine has no locale \(locale): locale -a lists those that it has")
+        }
+        let passwords = MemberSettings.Passwords(
+            superuser: try await host.tools.secret(), replication: try await host.tools.secret(),
+            restAPI: try await host.tools.secret())
+        plan.settings = MemberSettings(layout: host.layout, name: machine.name, address: machine.address)
+            .first(scope: cluster, database, passwords, store: store, locale: locale ?? "C.UTF-8")
+        adoption?.apply(to: &plan.settings)
+        PostgresTLSPolicy(layout: host.layout).apply(to: &plan.settings, isAdopted: adopt)
+        plan.settings.set(.bool(synchronous), at: ["bootstrap", "dcs", "synchronous_mode"])
+        var changes = try adoption?.settings.verify(against: plan.settings) ?? []
+        for cluster in await DebianRegistry(host: host).clusters(owning: database.dataDirectory) {
+            changes.append(
+                "unregister Debian's cluster \(cluster.version)/\(cluster.name), so that apt cannot delete the data")
+        }
+        try await inspection.check(machine, &plan)
+        if let store { try await check(store, host) }
+        machine.stage = .settingUp(plan)
+        return (machine, changes)
+    }
+
+    /// A store that is there has to answer the agent, and know no cluster of this name.
+    private func check(_ store: JSONObject, _ host: Host) async throws(MachineFailure) {
+        for (path, _) in MemberSettings.storeFiles(in: store) {
+            let file = store.value(at: path[...])?.string ?? ""
+            guard file.hasPrefix("/"), try await host.asPostgres.succeeds(["test", "-r", file]) else {
+                throw MachineFailure(
+                    "\(path.joined(separator: ".")): \(file) has to be an absolute path that postgres can read")
+            }
+        }
+        var settings = store
+        settings["scope"] = .string(cluster)
+        guard try await LocalMember(settings, time: host.time).cluster().isEmpty else {
+            throw MachineFailure(
+                "the store knows a cluster \(cluster) already: choose another name, or join that one; patronictl "
+                    + "remove forgets one that is gone")
+        }
+    }
+}

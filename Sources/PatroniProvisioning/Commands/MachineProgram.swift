@@ -1,0 +1,93 @@
+// The commands of `patroni` that set machines up, and how they are told from a configuration file of the same name.
+
+import ArgumentParser
+import Glibc
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniSupport
+
+package struct MachineProgram: Sendable {
+    private let word: Word
+    private let arguments: [String]
+
+    enum Word: String, Sendable, CaseIterable {
+        case initialize = "init"
+        case join, leave, remove, token, unregister, etcd, care, door
+
+        var command: any MachineCommand.Type {
+            switch self {
+            case .initialize: InitCommand.self
+            case .join: JoinCommand.self
+            case .leave: LeaveCommand.self
+            case .remove: RemoveCommand.self
+            case .token: TokenCommand.self
+            case .unregister: UnregisterCommand.self
+            case .etcd: EtcdCommand.self
+            case .care: CareCommand.self
+            case .door: DoorCommand.self
+            }
+        }
+    }
+
+    /// Nil: the arguments are the agent's. They are when its options follow the word, and when the word stands alone and names
+    /// a configuration in `folder`.
+    package init?(_ arguments: [String], in folder: String = ".") {
+        guard let word = arguments.first.flatMap(Word.init) else { return nil }
+        let rest = Array(arguments.dropFirst())
+        let agents = ["--validate-config", "--generate-", "--dsn", "--print", "--ignore-listen-port", "--version"]
+        if rest.contains(where: { agents.contains(where: $0.hasPrefix) || ["-i", "-p", "-ip", "-pi"].contains($0) }) {
+            return nil
+        }
+        if rest.isEmpty, Self.isConfiguration("\(folder)/\(word.rawValue)") { return nil }
+        (self.word, self.arguments) = (word, rest)
+    }
+
+    /// A file of the command's name need not be a configuration: `patroni token > token` creates such a file.
+    private static func isConfiguration(_ path: String) -> Bool {
+        guard let tree = try? ConfigurationLoader(path: path, environment: [:]).load().values else { return false }
+        return Schema.local.contains { setting in setting.keys.first.flatMap { tree[$0] } != nil }
+    }
+
+    /// Runs the command, and ends the process: with 0, with 1 after a failure, with 2 for wrong arguments.
+    package func start() -> Never {
+        // etcd's programs refuse a variable that contradicts an option.
+        for name in EnvironmentVariables.current.keys where name.hasPrefix("ETCD") { unsetenv(name) }
+        umask(0o022)
+        signal(SIGPIPE, SIG_IGN)
+        AsyncMain.run { [self] in
+            LogSystem.bootstrap(LogSettings().options)
+            let status = await status()
+            LogSystem.flush(within: .seconds(1))
+            exit(status)
+        }
+    }
+
+    private func status() async -> Int32 {
+        let type = word.command
+        let command: any MachineCommand
+        do {
+            var parsed = try type.parseAsRoot(OptionNames.separatingEmptyValues(arguments, helpDump: type._dumpHelp()))
+            guard let own = parsed as? any MachineCommand else {
+                // `--help` was given.
+                try parsed.run()
+                return 0
+            }
+            command = own
+        } catch {
+            let isHelp = type.exitCode(for: error) == .success
+            Output.write(type.fullMessage(for: error) + "\n", to: isHelp ? STDOUT_FILENO : STDERR_FILENO)
+            return isHelp ? 0 : 2
+        }
+        // Programs that run as postgres may not enter the operator's folder.
+        _ = chdir("/")
+        do throws(MachineFailure) { try await command.carryOut() } catch {
+            Output.complain("patroni \(word.rawValue): \(error)")
+            return 1
+        }
+        return 0
+    }
+}
+
+protocol MachineCommand: ParsableCommand, SendableMetatype {
+    func carryOut() async throws(MachineFailure)
+}

@@ -1,0 +1,50 @@
+// `patroni unregister`: protects the data directory of an existing member from Debian's PostgreSQL packages.
+
+import ArgumentParser
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPostgres
+import SystemPackage
+
+struct UnregisterCommand: MachineCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "patroni unregister",
+        abstract: "Remove this member's data directory from Debian's list of clusters.",
+        discussion: """
+            Debian deletes the data directory of a registered cluster when its postgresql-N package is purged. This \
+            command renames the cluster's postgresql.conf in /etc/postgresql. PostgreSQL keeps running. patroni init, \
+            patroni join and package upgrades do this automatically.
+            """)
+
+    func carryOut() async throws(MachineFailure) {
+        try await Host.changing { host throws(MachineFailure) in try await Self.run(on: host) }
+    }
+
+    static func run(on host: Host) async throws(MachineFailure) {
+        // A witness has no database, and an unfinished setup unregisters the cluster when it is resumed.
+        if try MachineRecord.read(host.layout) != nil, !FileReading.exists(host.layout.memberFile) { return }
+        let loader = ConfigurationLoader(path: host.layout.configuration, environment: [:])
+        let postgres = try MachineFailure.catching {
+            try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here).local.postgres
+        }
+        let registry = DebianRegistry(host: host)
+        for cluster in await registry.clusters(owning: postgres.dataDirectory)
+        where FileReading.areSame(cluster.configurationDirectory.string, postgres.configDirectory) {
+            throw MachineFailure(
+                "cannot unregister \(cluster.version)/\(cluster.name): the member uses its configuration directory\n"
+                    + "HINT: Copy \"\(cluster.configurationDirectory)\" to a place outside /etc/postgresql, set "
+                    + "postgresql.config_dir to the copy, and restart patroni.")
+        }
+        let clusters = try await registry.unregister(postgres.dataDirectory)
+        let isPackageUpgrade = EnvironmentVariables.value("DPKG_MAINTSCRIPT_NAME") != nil
+        if clusters.isEmpty, !isPackageUpgrade {
+            host.say("\"\(postgres.dataDirectory)\" is not registered as a Debian cluster.")
+        }
+        let configured = Parameters(postgres.parameters)
+        let missing = clusters.flatMap(\.customParameters).filter { configured[$0] == nil }
+        guard !missing.isEmpty else { return }
+        host.say(
+            "WARNING: these parameters from Debian's configuration are missing from the cluster's configuration: "
+                + "\(missing.joined(separator: ", "))\nHINT: Add them with \"patronictl edit-config -p NAME=VALUE\".")
+    }
+}

@@ -1,0 +1,237 @@
+// Asks the cluster's own etcd about its members, and changes them, through etcd's JSON gateway.
+
+import PatroniConfiguration
+import PatroniDCS
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+/// Every change can be repeated: it looks first whether it has happened.
+struct EtcdAdmin: Sendable {
+    private let host: Host
+    private let http: HTTPTransport
+    /// Client URLs at which the list of members is asked for.
+    private let seeds: [String]
+
+    init(_ host: Host, seeds: [String]) throws(MachineFailure) {
+        var tls = ClientTLSSettings()
+        tls.authorities = host.layout.authority
+        tls.identity = TLSIdentity(certificateFile: host.layout.memberIdentity)
+        http = try MachineFailure.catching { try HTTPTransport(tls: tls, time: host.time) }
+        self.host = host
+        self.seeds = seeds
+    }
+
+    /// Asks this machine's member first, then the others that it knows of.
+    init(_ host: Host, _ machine: MachineRecord) throws(MachineFailure) {
+        let own = host.layout.clientURL(machine.address)
+        let known = StoreFile(layout: host.layout).urls + (machine.plan?.etcdURLs ?? [])
+        try self.init(host, seeds: [own] + known.filter { $0 != own })
+    }
+
+    @discardableResult
+    func call(_ url: String, _ path: String, _ body: JSONObject = [:], within limit: Duration = .seconds(10))
+        async throws(MachineFailure) -> JSON
+    {
+        let request = HTTPRequest(.post, "\(url)/v3/\(path)", body: Array(body.text().utf8))
+        let answer: HTTPAnswer
+        do throws(HTTPFailure) { answer = try await http.send(request, by: host.time.now + limit) } catch {
+            throw MachineFailure("etcd does not answer: \(error)")
+        }
+        let json = answer.json
+        guard let json, answer.isSuccess else {
+            throw MachineFailure("etcd at \(url) refuses: \(json?["message"]?.string ?? "status \(answer.status)")")
+        }
+        return json
+    }
+
+    /// `excluded`: the URL of a member that is not expected to be running.
+    func survey(excluding excluded: String? = nil) async throws(MachineFailure) -> EtcdSurvey {
+        var failures: [String] = []
+        var doubtful: EtcdSurvey?
+        for seed in seeds where seed != excluded {
+            do throws(MachineFailure) {
+                let rows = try await call(seed, "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
+                let survey = EtcdSurvey(members: await withStatus(rows.map(EtcdSurvey.Member.init)))
+                // A member that is cut off may have an old list.
+                if survey.hasMajority { return survey }
+                doubtful = doubtful ?? survey
+            } catch { failures.append("\(error)") }
+        }
+        guard let doubtful else {
+            throw MachineFailure(
+                "could not reach any etcd member, so they are down or port \(host.layout.ports.etcdClients) is blocked "
+                    + "(\(failures.joined(separator: "; ")))")
+        }
+        return doubtful
+    }
+
+    /// The responses to `cluster/member/list` of those servers that have just confirmed their state with a quorum.
+    func currentMemberLists() async -> [JSON] {
+        await withTaskGroup(of: JSON?.self) { group in
+            for seed in seeds {
+                group.addTask {
+                    guard (try? await call(seed, "kv/range", EtcdMembership.readBarrier, within: .seconds(3))) != nil
+                    else { return nil }
+                    return try? await call(seed, "cluster/member/list", within: .seconds(3))
+                }
+            }
+            return await group.reduce(into: []) { if let list = $1 { $0.append(list) } }
+        }
+    }
+
+    /// Whether the etcd process at `url` has had a leader at any time since it started.
+    func hasSeenLeader(_ url: String) async -> Bool {
+        let metrics = try? await http.send(HTTPRequest(.get, url + "/metrics"), by: host.time.now + .seconds(5))
+        let line = metrics?.text.split(separator: "\n").first { $0.hasPrefix("etcd_server_leader_changes_seen_total ") }
+        return line?.split(separator: " ").last.flatMap { Double($0) } ?? 0 > 0
+    }
+
+    private func withStatus(_ members: [EtcdSurvey.Member]) async -> [EtcdSurvey.Member] {
+        await withTaskGroup(of: EtcdSurvey.Member.self) { group in
+            for listed in members {
+                group.addTask {
+                    var member = listed
+                    guard let url = member.clientURL,
+                        let status = try? await call(url, "maintenance/status", within: .seconds(3)),
+                        status["header"]?["member_id"]?.string == member.id
+                    else { return member }
+                    member.status = EtcdSurvey.Status(status)
+                    return member
+                }
+            }
+            return await group.reduce(into: []) { $0.append($1) }.sorted { $0.label < $1.label }
+        }
+    }
+
+    /// The client URL of a voter that is well.
+    func voter(in survey: EtcdSurvey, besides id: String? = nil) throws(MachineFailure) -> String {
+        guard let url = survey.voters.first(where: { $0.isWell && $0.id != id })?.clientURL else {
+            throw MachineFailure("etcd has no leader: journalctl -u patroni-etcd on its machines tells why")
+        }
+        return url
+    }
+
+    // MARK: changes of the members
+
+    /// A learner does not count towards the majority, so a machine that fails to start costs the cluster nothing. Returns the
+    /// members with the new one.
+    func addLearner(_ name: String, at address: String, hasData: Bool) async throws(MachineFailure) -> EtcdSurvey {
+        var (hasSnapshot, isChecked) = (false, false)
+        let own = host.layout.clientURL(address)
+        // etcd wants its voters connected for five seconds, and takes one learner at a time.
+        return try await eventually(within: .seconds(90)) { () throws(MachineFailure) in
+            let before: EtcdSurvey
+            do throws(MachineFailure) {
+                before = try await eventually(within: .seconds(10)) { () throws(MachineFailure) in
+                    let survey = try await survey(excluding: own)
+                    if let conflict = survey.conflict(withName: name, at: address, hasData: hasData) {
+                        throw MachineFailure(conflict, isFinal: true)
+                    }
+                    if let obstacle = survey.obstacle(toAdding: name, at: address, hasData: hasData) {
+                        throw MachineFailure(obstacle)
+                    }
+                    return survey
+                }
+            } catch { throw MachineFailure(error.description, isFinal: true) }
+            if !isChecked { try await EtcdJoinCheck(host: host).run(before, address: address) }
+            isChecked = true
+            if before.member(at: address) != nil { return before }
+            if let other = before.members.first(where: \.isLearner) {
+                throw MachineFailure(
+                    "\(other.label) is joining, and etcd takes one new member at a time. Finish that machine's "
+                        + "patroni join, or run patroni remove \(other.label) on a member")
+            }
+            if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: try voter(in: before), before: "join") }
+            hasSnapshot = true
+            let body: JSONObject = ["peerURLs": [.string(host.layout.peerURL(address))], "isLearner": true]
+            let rows = try await call(try voter(in: before), "cluster/member/add", body)["members"]?.array ?? []
+            return EtcdSurvey(members: rows.map(EtcdSurvey.Member.init))
+        }
+    }
+
+    /// etcd refuses until the learner has caught up. Returns the members once the new voter is well.
+    func promote(_ address: String) async throws(MachineFailure) -> EtcdSurvey {
+        try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
+            let now = try await survey()
+            guard let member = now.member(at: address) else {
+                throw MachineFailure("etcd has no member at \(address)\nHINT: Repeat this command.")
+            }
+            guard member.isWell else {
+                let state =
+                    member.status == nil ? "is not responding at \(host.layout.clientURL(address))" : "has no leader"
+                throw MachineFailure(
+                    "etcd on this node \(state)\nHINT: See \"journalctl -u patroni-etcd\". The other nodes must be able "
+                        + "to connect to port \(host.layout.ports.etcdPeers) on this node.")
+            }
+            guard member.isLearner else { return now }
+            try await call(try voter(in: now), "cluster/member/promote", ["ID": .string(member.id)])
+            throw MachineFailure("etcd has not yet made this machine a voter")
+        }
+    }
+
+    /// Returns the members that remain.
+    @discardableResult
+    func remove(_ address: String) async throws(MachineFailure) -> EtcdSurvey {
+        var hasSnapshot = false
+        return try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
+            let now = try await survey()
+            guard let member = now.member(at: address) else { return now }
+            if let obstacle = now.obstacle(toRemoving: member) { throw MachineFailure(obstacle) }
+            let other = try voter(in: now, besides: member.id)
+            if !hasSnapshot { try await EtcdSnapshots(host: host).take(from: other, before: "removal") }
+            hasSnapshot = true
+            try await handOver(from: member, in: now)
+            if !member.name.isEmpty { try await note(member.name, hasDeparted: true, other) }
+            try await call(other, "cluster/member/remove", ["ID": .string(member.id)])
+            return EtcdSurvey(members: now.members.filter { $0.id != member.id })
+        }
+    }
+
+    /// Transfers etcd's leadership away from a member that is about to stop, which spares the others an election.
+    func handOver(from member: EtcdSurvey.Member, in survey: EtcdSurvey) async throws(MachineFailure) {
+        guard member.leads, let url = member.clientURL,
+            let next = survey.voters.first(where: { $0.isWell && $0.id != member.id })
+        else { return }
+        try await call(url, "maintenance/transfer-leadership", ["targetID": .string(next.id)])
+    }
+
+    // MARK: the machines' own keys
+
+    /// Outside of every cluster's path, so agents never see them.
+    private static let folder = "/patroni-machines/"
+
+    private static func key(_ name: String) -> JSON { .string(Base64.encode(folder + name)) }
+
+    /// Machines that have left or were removed: `top` does not ask the operator to look after them.
+    func departed(_ url: String) async throws(MachineFailure) -> [String] {
+        let range: JSONObject = [
+            "key": Self.key("departed/"), "range_end": Self.key("departed0"), "serializable": true,
+        ]
+        return (try await call(url, "kv/range", range, within: .seconds(3))["kvs"]?.array ?? []).compactMap { row in
+            let key = String(decoding: row["key"]?.string.flatMap(Base64.decode) ?? [], as: UTF8.self)
+            return key.split(separator: "/").last.map(String.init)
+        }
+    }
+
+    func note(_ name: String, hasDeparted: Bool, _ url: String) async throws(MachineFailure) {
+        try await call(url, hasDeparted ? "kv/put" : "kv/deleterange", ["key": Self.key("departed/\(name)")])
+    }
+
+    /// Runs `chore` under a lock in etcd; false when another machine holds the lock. After a failure the lock stays taken
+    /// until its lease ends.
+    func inTurn(_ name: String, _ url: String, _ chore: () async throws(MachineFailure) -> Void)
+        async throws(MachineFailure) -> Bool
+    {
+        let lease = try await call(url, "lease/grant", ["TTL": 300])["ID"] ?? .null
+        let key = Self.key("turn")
+        let claim: JSONObject = [
+            "compare": [["key": key, "target": "CREATE", "create_revision": "0"]],
+            "success": [["request_put": ["key": key, "value": .string(Base64.encode(name)), "lease": lease]]],
+        ]
+        let isOurs = try await call(url, "kv/txn", claim)["succeeded"] == true
+        if isOurs { try await chore() }
+        _ = try? await call(url, "lease/revoke", ["ID": lease])
+        return isOurs
+    }
+}

@@ -1,0 +1,56 @@
+// Checks that this node can become an etcd member, before it is added.
+
+import PatroniPlatform
+import PatroniSupport
+
+struct EtcdJoinCheck: Sendable {
+    let host: Host
+
+    /// Only voters that `survey` shows as healthy are probed, so a port that is unreachable from this node is blocked.
+    func run(_ survey: EtcdSurvey, address: String) async throws(MachineFailure) {
+        let installed = try await host.tools.run(["etcd", "--version"]).split(separator: "\n").first?
+            .split(separator: " ").last
+        if let obstacle = Self.versionObstacle(installed: String(installed ?? ""), survey) {
+            throw MachineFailure(obstacle, isFinal: true)
+        }
+        let ports = [host.layout.ports.etcdClients, host.layout.ports.etcdPeers]
+        let peers = survey.voters.filter { $0.isWell && $0.address != address }
+        let blocked = await withTaskGroup(of: String?.self) { group in
+            for port in ports {
+                for peer in peers {
+                    group.addTask {
+                        for _ in 0..<2 where await Inspection.isTaken(port, at: peer.address) { return nil }
+                        return "port \(port) on \(peer.label) (\(peer.address))"
+                    }
+                }
+                group.addTask { await dropsPackets(port, at: address) ? "port \(port) on this node (\(address))" : nil }
+            }
+            return await group.reduce(into: [String]()) { if let port = $1 { $0.append(port) } }.sorted()
+        }
+        guard !blocked.isEmpty else { return }
+        throw MachineFailure(
+            "could not connect to \(blocked.listed("and"))\nHINT: Open TCP ports \(ports[0]) and \(ports[1]) between "
+                + "all nodes, in both directions, and repeat this command.", isFinal: true)
+    }
+
+    /// A local port accepts or refuses a connection immediately, unless a firewall discards the packets.
+    private func dropsPackets(_ port: Int, at address: String) async -> Bool {
+        for _ in 0..<2 {
+            let start = host.time.now
+            if await Inspection.isTaken(port, at: address) || host.time.now - start < .seconds(2) { return false }
+        }
+        return true
+    }
+
+    /// The cluster runs at the minor version of its oldest member. A new member can have that version, or one that the cluster could be
+    /// upgraded to.
+    static func versionObstacle(installed: String, _ survey: EtcdSurvey) -> String? {
+        let versions = survey.voters.compactMap(\.status?.version)
+        guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),
+            EtcdUpgradePath(own: oldest, oldest: oldest).obstacle(to: installed) != nil
+        else { return nil }
+        return "etcd \(installed) on this node cannot join a cluster that runs etcd \(oldest)\n"
+            + "HINT: Install etcd \(oldest.split(separator: ".").prefix(2).joined(separator: ".")) on this node, and "
+            + "repeat this command."
+    }
+}

@@ -1,0 +1,86 @@
+// The file that tells this machine's member of etcd who it is.
+
+import PatroniPlatform
+import PatroniSupport
+
+/// Variables as etcd documents them; patroni-etcd.service passes them on. systemd interprets quotes, backslashes and
+/// line breaks in such a file, so only values that need no escaping are written.
+struct EtcdSettings: Sendable {
+    static let defaultQuota: Int64 = 2 << 30
+
+    let layout: Layout
+
+    /// In bytes, as the file has it now.
+    var quota: Int64 {
+        let lines = ((try? FileReading.text(layout.etcdSettings)) ?? "").split(separator: "\n")
+        let value = lines.last { $0.hasPrefix("ETCD_QUOTA_BACKEND_BYTES=") }.flatMap { Int64($0.filter(\.isNumber)) }
+        return value.flatMap { $0 > 0 ? $0 : nil } ?? Self.defaultQuota
+    }
+
+    /// False if the operator has moved etcd's data or its WAL.
+    var usesDefaultDirectories: Bool {
+        let lines = ((try? FileReading.text(layout.etcdSettings)) ?? "").split(separator: "\n").map(String.init)
+        let directories = lines.filter { $0.contains("ETCD_DATA_DIR") || $0.contains("ETCD_WAL_DIR") }
+        return directories == ["ETCD_DATA_DIR=\(layout.etcdData)"]
+    }
+
+    /// Accepts only `https://HOST:PORT`. Every client of etcd can change the members' URLs, so they are untrusted input.
+    static func check(url: String) throws(MachineFailure) {
+        let pattern = #/https://(?:[A-Za-z0-9][A-Za-z0-9._\-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}/#
+        guard url.wholeMatch(of: pattern.matchingSemantics(.unicodeScalar)) == nil else { return }
+        throw MachineFailure(
+            "invalid etcd member URL \(JSON.string(url).text()): expected https://HOST:PORT", isFinal: true)
+    }
+
+    /// `others`: the members that are there; none for a new cluster.
+    func write(for machine: MachineRecord, joining others: [EtcdSurvey.Member]) throws(MachineFailure) {
+        let (client, peer) = (layout.clientURL(machine.address), layout.peerURL(machine.address))
+        for name in [machine.name, machine.scope] { try MachineRecord.check(name, as: "the name") }
+        for url in [client, peer] + others.map(\.peerURL) { try Self.check(url: url) }
+        // etcd identifies the other members by their URLs, so a name that is empty or unsafe can be replaced.
+        let members =
+            others.enumerated().map { index, member in
+                "\(MachineRecord.isValid(name: member.name) ? member.name : "_\(index)")=\(member.peerURL)"
+            } + ["\(machine.name)=\(peer)"]
+        let text = """
+            # This machine's member of etcd. After a change: systemctl restart patroni-etcd, on one machine at a time.
+            ETCD_NAME=\(machine.name)
+            ETCD_DATA_DIR=\(layout.etcdData)
+
+            # Where agents and the other members reach it.
+            ETCD_LISTEN_CLIENT_URLS=\(client)
+            ETCD_ADVERTISE_CLIENT_URLS=\(client)
+            ETCD_LISTEN_PEER_URLS=\(peer)
+            ETCD_INITIAL_ADVERTISE_PEER_URLS=\(peer)
+
+            # These count at the first start only; afterwards etcd remembers its members.
+            ETCD_INITIAL_CLUSTER=\(members.joined(separator: ","))
+            ETCD_INITIAL_CLUSTER_STATE=\(others.isEmpty ? "new" : "existing")
+            ETCD_INITIAL_CLUSTER_TOKEN=\(machine.scope)
+
+            # Only certificates of the cluster's authority get in. etcd reads a renewed one without a restart.
+            ETCD_CLIENT_CERT_AUTH=true
+            ETCD_TRUSTED_CA_FILE=\(layout.etcdAuthority)
+            ETCD_CERT_FILE=\(layout.etcdIdentity)
+            ETCD_KEY_FILE=\(layout.etcdIdentity)
+            ETCD_PEER_CLIENT_CERT_AUTH=true
+            ETCD_PEER_TRUSTED_CA_FILE=\(layout.etcdAuthority)
+            ETCD_PEER_CERT_FILE=\(layout.etcdIdentity)
+            ETCD_PEER_KEY_FILE=\(layout.etcdIdentity)
+
+            # Old versions of keys are dropped after an hour, and patroni-care gives their space back.
+            ETCD_AUTO_COMPACTION_MODE=periodic
+            ETCD_AUTO_COMPACTION_RETENTION=1h
+            # Above so many bytes etcd refuses writes.
+            ETCD_QUOTA_BACKEND_BYTES=\(Self.defaultQuota)
+            # A member that returns from a partition does not depose the leader.
+            ETCD_PRE_VOTE=true
+
+            """
+        try OwnedFile.write(layout.etcdSettings, text, for: .group(of: layout.etcd))
+    }
+}
+
+extension MachineRecord {
+    static func isValid(name: String) -> Bool { (try? check(name, as: "the name")) != nil }
+}

@@ -1,0 +1,127 @@
+// etcd's members and how each of them is, at one moment; and what that allows.
+
+import PatroniClusterModel
+import PatroniSupport
+
+struct EtcdSurvey: Sendable, Equatable {
+    struct Member: Sendable, Equatable {
+        /// In decimal digits, as the JSON gateway has it.
+        var id: String
+        /// Empty until the member has started once.
+        var name: String
+        var peerURL: String
+        var clientURL: String?
+        var isLearner: Bool
+        /// Nil: it does not answer.
+        var status: Status?
+
+        /// From a row of `cluster/member/list`.
+        init(_ row: JSON) {
+            id = row["ID"]?.string ?? ""
+            name = row["name"]?.string ?? ""
+            peerURL = row["peerURLs"].words.first ?? ""
+            clientURL = row["clientURLs"].words.first { (try? EtcdSettings.check(url: $0)) != nil }
+            isLearner = row["isLearner"]?.bool ?? false
+            status = row["status"]?.object.map { Status(.object($0)) }
+        }
+
+        var json: JSON {
+            [
+                "ID": .string(id), "name": .string(name), "peerURLs": [.string(peerURL)],
+                "clientURLs": JSON(words: clientURL.map { [$0] } ?? []), "isLearner": .bool(isLearner),
+                "status": status?.json ?? .null,
+            ]
+        }
+
+        var address: String { EtcdSurvey.host(of: peerURL) ?? "" }
+        /// What the operator calls it. It appears in commands that messages suggest, so it is always a plain word.
+        var label: String {
+            if MachineRecord.isValid(name: name) { return name }
+            return (try? EtcdSettings.check(url: peerURL)) == nil ? "invalid-member" : address
+        }
+        /// It answers and knows a leader, so it counts towards a majority.
+        var isWell: Bool { status?.leader != nil }
+        var leads: Bool { status?.leader == id }
+    }
+
+    /// The answer to `maintenance/status`, in which numbers are texts and zeros are missing.
+    struct Status: Sendable, Equatable {
+        let json: JSON
+
+        init(_ json: JSON) { self.json = json }
+
+        var version: String { json["version"]?.string ?? "" }
+        var leader: String? { json["leader"]?.string.flatMap { $0 == "0" ? nil : $0 } }
+        var size: Int64 { Int64(json["dbSize"]?.string ?? "") ?? 0 }
+        var sizeInUse: Int64 { Int64(json["dbSizeInUse"]?.string ?? "") ?? size }
+        var revision: String { json["header"]?["revision"]?.string ?? "0" }
+        func hasAlarm(_ name: String) -> Bool { json["errors"].words.contains { $0.contains("alarm:\(name)") } }
+    }
+
+    var members: [Member]
+
+    var voters: [Member] { members.filter { !$0.isLearner } }
+    /// The labels of the voters that are not well.
+    private var silent: [String] { voters.filter { !$0.isWell }.map(\.label) }
+    var hasMajority: Bool { voters.count(where: \.isWell) > voters.count / 2 }
+    var isWhole: Bool { members.allSatisfy { $0.isWell && !$0.isLearner } }
+    var clientURLs: [String] { voters.compactMap(\.clientURL) }
+    func hasAlarm(_ name: String) -> Bool { members.contains { $0.status?.hasAlarm(name) == true } }
+
+    func member(at address: String) -> Member? { members.first { $0.address == address } }
+
+    static func host(of url: String) -> String? {
+        Endpoint.split(String(url.trimmingPrefix("https://")), defaultPort: 0)?.host
+    }
+
+    /// Why another member already has this name or address. `hasData`: the node has been that member before.
+    func conflict(withName name: String, at address: String, hasData: Bool) -> String? {
+        if let twin = members.first(where: { $0.name == name && $0.address != address }) {
+            return
+                "the name \"\(name)\" is already used by the node at \(twin.address)\nHINT: Choose another --name (run "
+                + "\"patroni leave\" first if a join has begun on this node). If that node is permanently lost, run "
+                + "\"patroni remove \(name)\" on a remaining node."
+        }
+        guard let known = member(at: address), !known.name.isEmpty, !hasData else { return nil }
+        return "etcd has a member \"\(known.label)\" at \(address), but its data are not on this node\n"
+            + "HINT: If this node replaces it, run \"patroni remove \(known.label)\" on a remaining node first."
+    }
+
+    /// Why a node with this name and address cannot be added.
+    func obstacle(toAdding name: String, at address: String, hasData: Bool) -> String? {
+        if let conflict = conflict(withName: name, at: address, hasData: hasData) { return conflict }
+        if silent.isEmpty || member(at: address) != nil { return nil }
+        return "could not add an etcd member: \(silent.listed("and")) did not respond\nHINT: Check patroni-etcd there, "
+            + "and that its client port is open. If a node is permanently lost, run "
+            + "\"patroni remove \(silent.joined(separator: " "))\" on a remaining node."
+    }
+
+    /// Why the rest could not go on without this member.
+    func obstacle(toRemoving member: Member) -> String? {
+        let rest = voters.filter { $0.id != member.id }
+        if rest.isEmpty {
+            return "\(member.label) is the cluster's only machine. Let another one join first; patroni leave --force "
+                + "ends the cluster, and keeps PostgreSQL's data"
+        }
+        guard hasMajority else {
+            let unreachable = voters.filter { $0.status == nil }.map(\.label)
+            return "could not change etcd membership: etcd has no majority"
+                + (unreachable.isEmpty ? "" : " without \(unreachable.listed("and"))")
+                + "\nHINT: Restore these nodes. If they are permanently lost, run \"patroni remove --force\" with their "
+                + "names on the surviving database node."
+        }
+        let well = rest.count(where: \.isWell)
+        if well > rest.count / 2 { return nil }
+        return
+            "without \(member.label) only \(well) of etcd's \(rest.count) voters would answer, which is no majority. "
+            + "Bring \(silent.listed("and")) back first, or run patroni remove \(silent.joined(separator: " ")) if "
+            + "that machine is gone for good"
+    }
+
+    /// A warning for two voters, which tolerate the failure of neither.
+    static func advice(voters: Int) -> String? {
+        voters == 2
+            ? "etcd has 2 voters and needs both: no failover is possible until a third machine has joined. "
+                + "One with --witness will do." : nil
+    }
+}

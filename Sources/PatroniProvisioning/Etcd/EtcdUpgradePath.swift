@@ -1,0 +1,68 @@
+// Which etcd version can be started on the data of the version that last ran.
+
+import PatroniPlatform
+import PatroniSupport
+
+struct EtcdUpgradePath: Sendable, Equatable {
+    /// The version that this node's member runs.
+    var own: String
+    /// The lowest version among all members.
+    var oldest: String
+
+    /// Major, minor and patch number; empty if `version` cannot be parsed.
+    private static func numbers(_ version: String) -> [Int] {
+        let numbers = version.split(separator: ".").prefix(3).compactMap { Int($0.prefix(while: \.isNumber)) }
+        return numbers.count == 3 ? numbers : []
+    }
+
+    static func isOlder(_ one: String, than other: String) -> Bool {
+        numbers(one).lexicographicallyPrecedes(numbers(other))
+    }
+
+    func isDowngrade(to new: String) -> Bool {
+        Self.numbers(new).prefix(2).lexicographicallyPrecedes(Self.numbers(own).prefix(2))
+    }
+
+    /// Why `new` cannot be started, followed by advice; nil if it can.
+    func obstacle(to new: String) -> String? {
+        let (target, lowest) = (Self.numbers(new), Self.numbers(oldest))
+        if !target.isEmpty, target.prefix(2) == Self.numbers(own).prefix(2) { return nil }
+        guard !target.isEmpty, !lowest.isEmpty, !isDowngrade(to: new), target[0] == lowest[0],
+            target[1] - 1 <= lowest[1]
+        else {
+            return "etcd can be upgraded only to the next minor version. Install the same or the next minor version."
+        }
+        // 3.6 reads the membership from the v3 backend. There, earlier versions can leave a promoted member marked as a learner
+        // (etcd issue 19557), or keep a removed one. 3.5.26 repairs both.
+        guard target.starts(with: [3, 6]), Self.isOlder(oldest, than: "3.5.26") else { return nil }
+        return
+            "etcd 3.6 requires that all members have run 3.5.26 or later, but one runs \(oldest). Install 3.5.26 or a "
+            + "later 3.5 release on all nodes first."
+    }
+
+    static func installedVersion(_ tools: Tools) async -> String? {
+        let text = try? await tools.run(["/usr/bin/etcd", "--version"])
+        return text?.split(separator: "\n").first?.split(separator: " ").last.map(String.init)
+    }
+}
+
+// The maintenance service records the versions, so that a reboot cannot perform an upgrade that the service has refused.
+extension EtcdUpgradePath {
+    static func file(_ layout: Layout) -> String { layout.etcdConfiguration + "/versions.json" }
+
+    static func recorded(_ layout: Layout) -> EtcdUpgradePath? {
+        let json = try? JSON.parse(try FileReading.bytes(file(layout)))
+        guard let own = json?["own"]?.string, let oldest = json?["oldest"]?.string else { return nil }
+        return EtcdUpgradePath(own: own, oldest: oldest)
+    }
+
+    /// Unless `isComplete`, a member that is not responding might still run the oldest version that was recorded before.
+    func record(_ layout: Layout, isComplete: Bool) throws(MachineFailure) {
+        var new = self
+        let previous = Self.recorded(layout)
+        if let previous, !isComplete, Self.isOlder(previous.oldest, than: oldest) { new.oldest = previous.oldest }
+        guard new != previous else { return }
+        let json: JSON = ["own": .string(new.own), "oldest": .string(new.oldest)]
+        try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)
+    }
+}

@@ -1,0 +1,47 @@
+// The etcd keys through which the maintenance services of different nodes communicate.
+
+import PatroniHTTP
+import PatroniSupport
+
+/// Each node has at most one key of each kind. Every client of etcd can write these keys, so their values are untrusted.
+struct MaintenanceKeys: Sendable {
+    enum Kind: String, Sendable { case status, request, certificate }
+
+    let admin: EtcdAdmin
+    /// The client URL of a voter.
+    let url: String
+
+    /// Outside of every cluster's path, so agents never see them.
+    private static func directory(_ kind: Kind) -> String { "/patroni-machines/maintenance/\(kind.rawValue)" }
+
+    private static func key(_ kind: Kind, _ node: String) -> JSON {
+        .string(Base64.encode("\(directory(kind))/\(node)"))
+    }
+
+    /// The values by node name.
+    func read(_ kind: Kind) async throws(MachineFailure) -> [String: String] {
+        let prefix = Self.directory(kind)
+        let range: JSONObject = [
+            "key": Self.key(kind, ""), "range_end": .string(Base64.encode(prefix + "0")), "serializable": true,
+        ]
+        var values: [String: String] = [:]
+        for row in try await admin.call(url, "kv/range", range, within: .seconds(3))["kvs"]?.array ?? [] {
+            let node = String(decoding: row["key"].base64Bytes.dropFirst(prefix.utf8.count + 1), as: UTF8.self)
+            values[node] = String(decoding: row["value"].base64Bytes, as: UTF8.self)
+        }
+        return values
+    }
+
+    func put(_ kind: Kind, _ node: String, _ value: String) async throws(MachineFailure) {
+        try await admin.call(url, "kv/put", ["key": Self.key(kind, node), "value": .string(Base64.encode(value))])
+    }
+
+    func delete(_ kind: Kind, _ node: String) async throws(MachineFailure) {
+        try await admin.call(url, "kv/deleterange", ["key": Self.key(kind, node)])
+    }
+}
+
+extension JSON? {
+    /// A key or a value in a response of etcd's gateway.
+    var base64Bytes: [UInt8] { self?.string.flatMap(Base64.decode) ?? [] }
+}

@@ -1,0 +1,86 @@
+// Keeps a node that was removed from etcd out of the cluster.
+
+import Logging
+import PatroniDCS
+import PatroniPlatform
+import PatroniSupport
+
+/// Maintains the ``EtcdMembership`` file. The agent checks that file before it uses etcd, so nothing depends on how soon the
+/// services are stopped.
+struct NodeMembership: Sendable {
+    let host: Host
+    let machine: MachineRecord
+
+    var path: String { host.layout.root + EtcdMembership.path(scope: machine.scope) }
+    private var peerURL: String { host.layout.peerURL(machine.address) }
+
+    /// Stores the identity of the local etcd member. Returns false if that member is down or has no leader.
+    @discardableResult
+    func record(_ admin: EtcdAdmin) async throws(MachineFailure) -> Bool {
+        let url = host.layout.clientURL(machine.address)
+        guard let status = try? await admin.call(url, "maintenance/status", within: .seconds(3)),
+            EtcdSurvey.Status(status).leader != nil, let clusterID = status["header"]?["cluster_id"]?.string,
+            let memberID = status["header"]?["member_id"]?.string
+        else { return false }
+        let stored = EtcdMembership.read(path)
+        if stored?.clusterID == clusterID, stored?.memberID == memberID { return stored?.isRemoved == false }
+        try write(EtcdMembership(clusterID: clusterID, memberID: memberID, peerURL: peerURL))
+        return true
+    }
+
+    /// True only with proof. If no other node is reachable, this node remains a member.
+    func isRemoved() async -> Bool {
+        guard machine.runsEtcd else { return false }
+        let membership = current
+        if membership.isRemoved { return true }
+        guard let admin = try? EtcdAdmin(host, machine) else { return false }
+        return await admin.currentMemberLists().contains(where: membership.isAbsent)
+    }
+
+    /// A join that has not completed its etcd step adds the node when it is resumed.
+    func requireMember() async throws(MachineFailure) {
+        if let step = machine.plan?.next, step == .certificates || step == .etcd { return }
+        guard await isRemoved() else { return }
+        throw MachineFailure("\(EtcdMembership.removalMessage)\nHINT: \(EtcdMembership.removalHint)")
+    }
+
+    /// Returns when this node has been removed and its services are stopped.
+    func watch() async {
+        let log = Logger(label: "patroni.care")
+        var admin: EtcdAdmin?
+        while !Task.isCancelled {
+            admin = admin ?? (try? EtcdAdmin(host, machine))
+            do throws(MachineFailure) {
+                if let admin, try await enforce(admin) {
+                    return log.error(
+                        "\(EtcdMembership.removalMessage), so its services are disabled. \(EtcdMembership.removalHint)")
+                }
+            } catch { log.error("could not check this node's membership: \(error)") }
+            await host.time.sleep(until: host.time.now + .seconds(5))
+        }
+    }
+
+    /// Stops and disables the services of a removed node, and returns true. No data is deleted.
+    private func enforce(_ admin: EtcdAdmin) async throws(MachineFailure) -> Bool {
+        if try await record(admin) { return false }
+        guard await isRemoved(), let lock = MachineLock(host.layout.lock) else { return false }
+        defer { lock.release() }
+        var membership = current
+        membership.isRemoved = true
+        try write(membership)
+        for unit in [Services.door, Services.agent, Services.etcd] { try await host.services.switchOff(unit) }
+        // In maintenance mode the agent leaves PostgreSQL running. SIGINT requests a fast shutdown.
+        _ = try await host.tools.succeeds(["systemctl", "kill", "--signal=INT", Services.agent])
+        try await host.tools.run(["systemctl", "disable", Services.care])
+        return true
+    }
+
+    /// Without a stored identity, as on a node that an earlier release has set up, only the peer URL is compared.
+    private var current: EtcdMembership {
+        EtcdMembership.read(path) ?? EtcdMembership(clusterID: "", memberID: "", peerURL: peerURL)
+    }
+
+    private func write(_ membership: EtcdMembership) throws(MachineFailure) {
+        try OwnedFile.write(path, membership.json.text(.spaced) + "\n", for: .all)
+    }
+}

@@ -1,0 +1,98 @@
+// Replaces the data of this node's etcd member with a snapshot.
+
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniSupport
+
+/// The restored cluster has the same voters as the old one, and a node serves only one of the two. They can therefore never both
+/// have quorum, in whatever order the nodes are restored. Nodes that restore different files get different cluster IDs, and
+/// reject each other.
+struct EtcdRestore: Sendable {
+    let snapshot: SnapshotFile
+    let node: MachineRecord
+    /// The addresses of all voters, sorted.
+    let voters: [String]
+    /// The same on every node that restores the same file with the same voters and attempt.
+    let id: String
+
+    private var host: Host { snapshot.host }
+    private var layout: Layout { host.layout }
+    private var member: String { layout.etcdData + "/member" }
+
+    init(_ snapshot: SnapshotFile, on node: MachineRecord, attempt: Int) async throws(MachineFailure) {
+        let host = snapshot.host
+        let survey = try? await EtcdAdmin(host, node).survey()
+        let known =
+            survey?.voters.map(\.address) ?? StoreFile(layout: host.layout).urls.compactMap(EtcdSurvey.host(of:))
+        guard known.contains(node.address) else {
+            throw MachineFailure("cannot restore a snapshot on \"\(node.name)\": it is not a voting member of etcd")
+        }
+        for address in known { try EtcdSettings.check(url: host.layout.peerURL(address)) }
+        let voters = Set(known).sorted()
+        let inputs = ([try await snapshot.digest(), "\(attempt)"] + voters).joined(separator: " ")
+        id = String(try await host.tools.run(["openssl", "dgst", "-sha256", "-r"], input: inputs).prefix(12))
+        (self.snapshot, self.node, self.voters) = (snapshot, node, voters)
+    }
+
+    /// Whether the member already has the data of this restore. Throws if the ID cannot be used again.
+    func isComplete() throws(MachineFailure) -> Bool {
+        let journal = try RestoreJournal.read(layout)
+        guard journal.completed.contains(id) else { return false }
+        if journal.completed.last == id, !journal.isReplacingData, FileReading.exists(member) { return true }
+        throw MachineFailure(
+            "this snapshot has been restored on \"\(node.name)\" before\n"
+                + "HINT: To restore it again, use a new value of --attempt, the same on every node.")
+    }
+
+    /// Checks everything that can be checked while etcd is running.
+    func rehearse(in scratch: String, force: Bool) async throws(MachineFailure) {
+        let required = snapshot.size + 2 * EtcdCondition.spaceReserve
+        for directory in [scratch, layout.etcdData] {
+            guard let space = try? FileSystemSpace.at(directory), space.available < required else { continue }
+            throw MachineFailure("the restore requires \(ByteCount(required).short) of free space in \"\(directory)\"")
+        }
+        let contents = try await snapshot.rehearse(scope: node.scope, in: scratch)
+        let check = try await RestoreCheck(host, node, addresses: voters)
+        if let obstacle = check.obstacle(to: contents, scope: node.scope, force: force) {
+            throw MachineFailure(obstacle)
+        }
+    }
+
+    /// etcd must be stopped. Returns the directory in which the previous data is kept, if there was any. If this is interrupted,
+    /// it can be repeated.
+    func replaceData() async throws(MachineFailure) -> String? {
+        // Both renames stay inside the data directory, which might be a mount point.
+        if !FileReading.exists(layout.etcdData) { try OwnedFile.folder(layout.etcdData, of: layout.etcd, mode: 0o700) }
+        let staging = layout.etcdData + "/restore.new"
+        try OwnedFile.remove(staging)
+        defer { try? OwnedFile.remove(staging) }
+        let peers = Dictionary(uniqueKeysWithValues: voters.map { ($0, layout.peerURL($0)) })
+        try await snapshot.restore(into: staging, address: node.address, peers: peers, token: "\(node.scope)-\(id)")
+        try await host.tools.run(["chown", "-R", "\(layout.etcd):", staging])
+        try await host.tools.run(["find", staging, "-exec", "sync", "{}", "+"], within: .seconds(600))
+
+        var journal = try RestoreJournal.read(layout)
+        journal.isReplacingData = true
+        try journal.write(layout)
+        var kept: String?
+        if FileReading.exists(member) {
+            var number = 1
+            while FileReading.exists("\(member).before-restore-\(number)") { number += 1 }
+            let target = "\(member).before-restore-\(number)"
+            try MachineFailure.catching { try DurableFile.move(member, to: target) }
+            kept = target
+        }
+        try MachineFailure.catching { try DurableFile.move(staging + "/member", to: member) }
+        try RestoreJournal(completed: journal.completed + [id]).write(layout)
+        return kept
+    }
+
+    /// Waits briefly for this member to have a leader, which requires that a majority of the nodes has been restored.
+    func waitForQuorum() async -> Bool {
+        let url = layout.clientURL(node.address)
+        let status = try? await eventually(within: .seconds(15)) { () throws(MachineFailure) in
+            try await EtcdAdmin(host, seeds: [url]).call(url, "kv/range", ["key": "AA=="], within: .seconds(3))
+        }
+        return status != nil
+    }
+}

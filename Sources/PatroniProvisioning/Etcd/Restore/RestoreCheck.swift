@@ -1,0 +1,75 @@
+// Whether a snapshot can be restored under the PostgreSQL cluster as it is now.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+struct RestoreCheck: Sendable {
+    /// The system identifiers of this node's data directory and of the agents that respond.
+    var systemIdentifiers: Set<String> = []
+    var hasRunningPrimary = false
+    /// The names of the agents that respond.
+    var members: Set<String> = []
+    /// The addresses of nodes whose agent does not respond. This includes other witnesses.
+    var unreachable: [String] = []
+
+    /// `force` accepts an election that some nodes do not take part in. It overrides nothing else.
+    func obstacle(to snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
+        guard let identifier = snapshot.systemIdentifier, SystemIdentifier(identifier) != nil else {
+            return "the snapshot does not contain cluster \"\(scope)\""
+        }
+        if let other = systemIdentifiers.subtracting([identifier]).min() {
+            return "the snapshot belongs to system identifier \(identifier), but the database has \(other)\n"
+                + "HINT: Use a snapshot of this cluster that was taken after its last major upgrade."
+        }
+        if snapshot.isUpgradeUnderway {
+            return "the snapshot was taken during a major upgrade, which the agents would resume"
+        }
+        if hasRunningPrimary || force { return nil }
+        // An election can start before these agents have written their member keys.
+        let unknown = members.subtracting(snapshot.members).sorted()
+        guard unknown.isEmpty else {
+            return
+                "no primary is running, and the snapshot does not list \(unknown.listed("and")), so an election might "
+                + "ignore their commits\nHINT: Use a later snapshot. Otherwise stop patroni on all nodes, restore with "
+                + "--force, and start patroni first on the node that was the last primary."
+        }
+        let missing = unreachable.filter { !snapshot.witnessAddresses.contains($0) }
+        if missing.isEmpty { return nil }
+        return
+            "no primary is running, and the agent on \(missing.listed("and")) is not responding. The snapshot does "
+            + "not show which node has the latest commits, so an election without that node might lose them\n"
+            + "HINT: Start patroni on every database node. If the remaining nodes are witnesses or permanently lost, "
+            + "use --force."
+    }
+}
+
+extension RestoreCheck {
+    init(_ host: Host, _ node: MachineRecord, addresses: [String]) async throws(MachineFailure) {
+        self.init()
+        var tls = ClientTLSSettings()
+        tls.authorities = host.layout.authority
+        tls.identity = TLSIdentity(certificateFile: host.layout.memberIdentity)
+        let http = try MachineFailure.catching { try HTTPTransport(tls: tls, time: host.time) }
+        for address in addresses where address != node.address || node.role != .witness {
+            let url = "https://\(Endpoint(host: address, port: host.layout.ports.restAPI))/patroni"
+            guard let page = try? await http.send(HTTPRequest(.get, url), by: host.time.now + .seconds(5)).json,
+                page["patroni"]?["scope"]?.string == node.scope
+            else {
+                unreachable.append(address)
+                continue
+            }
+            if let name = page["patroni"]?["name"]?.string { members.insert(name) }
+            if page["role"] == "primary", page["state"] == "running" { hasRunningPrimary = true }
+            if let identifier = page["database_system_identifier"]?.string { systemIdentifiers.insert(identifier) }
+        }
+        // pg_control starts with the system identifier in every PostgreSQL version.
+        if let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string,
+            let bytes = try? FileReading.bytes(data + "/global/pg_control"), bytes.count >= 8
+        {
+            systemIdentifiers.insert(String(bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }))
+        }
+    }
+}

@@ -1,0 +1,28 @@
+// The snapshot restores that this node has started and completed.
+
+import PatroniPlatform
+import PatroniSupport
+
+/// A restore's ID determines etcd's cluster and member IDs. It is never used twice on a node, because the member would forget
+/// the votes and log entries that it has acknowledged.
+struct RestoreJournal: Sendable, Equatable {
+    /// The oldest first.
+    var completed: [String] = []
+    /// While this is set, the data directory might be empty, and etcd is not allowed to start. It could bootstrap a second cluster.
+    var isReplacingData = false
+
+    private static func file(_ layout: Layout) -> String { layout.etcdConfiguration + "/restores.json" }
+
+    static func read(_ layout: Layout) throws(MachineFailure) -> RestoreJournal {
+        guard FileReading.exists(file(layout)) else { return RestoreJournal() }
+        guard let json = try? JSON.parse(try OwnedFile.read(file(layout))) else {
+            throw MachineFailure("could not read \"\(file(layout))\"")
+        }
+        return RestoreJournal(completed: json["completed"].words, isReplacingData: json["replacing_data"] == true)
+    }
+
+    func write(_ layout: Layout) throws(MachineFailure) {
+        let json: JSON = ["completed": JSON(words: completed), "replacing_data": .bool(isReplacingData)]
+        try OwnedFile.write(Self.file(layout), json.text() + "\n", for: .all)
+    }
+}

@@ -1,0 +1,124 @@
+// An etcd snapshot that is about to be restored, and a trial start of etcd on it.
+
+import Glibc
+import PatroniClusterModel
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+struct SnapshotFile: Sendable {
+    /// What the snapshot records about one PostgreSQL cluster.
+    struct Contents: Sendable, Equatable {
+        /// Nil if the snapshot does not contain the cluster.
+        var systemIdentifier: String?
+        var isUpgradeUnderway = false
+        var members: Set<String> = []
+        var witnessAddresses: Set<String> = []
+    }
+
+    let host: Host
+    let path: String
+    /// For a copy of etcd's database file, which has no checksum.
+    var skipsHashCheck = false
+
+    var size: Int64 {
+        var info = stat()
+        return stat(path, &info) == 0 ? Int64(info.st_size) : 0
+    }
+
+    func digest() async throws(MachineFailure) -> String {
+        String(try await host.tools.run(["openssl", "dgst", "-sha256", "-r", path], within: .seconds(600)).prefix(64))
+    }
+
+    /// Creates the data directory of the member at `address`. `peers` are the URLs of all members, by address. Each member is
+    /// named after its address until it has started, so that all nodes generate the same initial Raft log.
+    func restore(into directory: String, address: String, peers: [String: String], token: String)
+        async throws(MachineFailure)
+    {
+        // etcd 3.4 has no etcdutl, and the etcdctl of 3.6 cannot restore.
+        let tool = Machine.findProgram("etcdutl") == nil ? "etcdctl" : "etcdutl"
+        let cluster = peers.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: ",")
+        do throws(MachineFailure) {
+            try await host.tools.run(
+                [
+                    tool, "snapshot", "restore", path, "--data-dir", directory, "--name", address, "--initial-cluster",
+                    cluster,
+                    "--initial-advertise-peer-urls", peers[address] ?? "", "--initial-cluster-token", token,
+                ] + (skipsHashCheck ? ["--skip-hash-check"] : []), within: .seconds(600))
+        } catch {
+            throw MachineFailure(
+                "could not restore the snapshot \"\(path)\": \(error.description.prefix(300))\n"
+                    + "HINT: A hash error or a crash means that the file is truncated or damaged. "
+                    + "Use --skip-hash-check only for a copy of etcd's database file.")
+        }
+    }
+
+    /// Starts a private etcd on a restored copy in `scratch`, which proves that the installed version can use the snapshot.
+    func rehearse(scope: String, in scratch: String) async throws(MachineFailure) -> Contents {
+        var ports: Set<UInt16> = []
+        for _ in 0..<10 where ports.count < 2 { if let port = Machine.freePort() { ports.insert(port) } }
+        let urls = ports.map { "https://127.0.0.1:\($0)" }
+        guard urls.count == 2, let timeout = Machine.findProgram("timeout"), let etcd = Machine.findProgram("etcd")
+        else {
+            throw MachineFailure("could not start etcd on the snapshot: a program or a free port is missing")
+        }
+        let (data, identity) = (scratch + "/rehearsal", host.layout.memberIdentity)
+        try await restore(into: data, address: "127.0.0.1", peers: ["127.0.0.1": urls[1]], token: "rehearsal")
+        let tls = ["--", "--peer-"].flatMap { prefix in
+            [
+                "\(prefix)client-cert-auth", "\(prefix)trusted-ca-file=\(host.layout.authority)",
+                "\(prefix)cert-file=\(identity)", "\(prefix)key-file=\(identity)",
+            ]
+        }
+        // `timeout` stops the server if this command is killed.
+        let arguments = [
+            "-k", "5", "300", etcd, "--data-dir", data, "--listen-client-urls", urls[0], "--advertise-client-urls",
+            urls[0],
+            "--listen-peer-urls", urls[1],
+        ]
+        let log = open(scratch + "/rehearsal.log", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        defer { close(log) }
+        let server = try MachineFailure.catching {
+            try DetachedProcess.start(timeout, arguments + tls, environment: [:], output: log, errorOutput: log)
+        }
+        let result = await Result.of { () async throws(MachineFailure) -> Contents in
+            try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
+                guard server.hasExited else { return try await contents(scope: scope, at: urls[0]) }
+                let end = (try? FileReading.end(of: scratch + "/rehearsal.log", atMost: 1000)) ?? []
+                throw MachineFailure(
+                    "could not start etcd on the snapshot: \(String(decoding: end, as: UTF8.self))", isFinal: true)
+            }
+        }
+        _ = try? server.send(SIGTERM)
+        _ = await server.waitForExit(by: SystemTime().now + .seconds(30))
+        try OwnedFile.remove(data)
+        return try result.get()
+    }
+
+    /// A witness does not know the cluster's namespace, so the keys are found by their ending.
+    private func contents(scope: String, at url: String) async throws(MachineFailure) -> Contents {
+        let admin = try EtcdAdmin(host, seeds: [url])
+        let everything: JSONObject = ["key": "AA==", "range_end": "AA==", "keys_only": true]
+        let rows = try await admin.call(url, "kv/range", everything)["kvs"]?.array ?? []
+        func value(_ name: String) async throws(MachineFailure) -> String? {
+            let ending = Array("/\(scope)/\(name)".utf8)
+            guard let key = rows.first(where: { Array($0["key"].base64Bytes.suffix(ending.count)) == ending })?["key"]
+            else {
+                return nil
+            }
+            let row = try await admin.call(url, "kv/range", ["key": key])["kvs"]?.array?.first
+            return String(decoding: (row?["value"]).base64Bytes, as: UTF8.self)
+        }
+        let members = rows.compactMap { row -> String? in
+            let parts = String(decoding: row["key"].base64Bytes, as: UTF8.self).split(separator: "/").map(String.init)
+            return Array(parts.dropLast().suffix(2)) == [scope, "members"] ? parts.last : nil
+        }
+        let statuses = try await MaintenanceKeys(admin: admin, url: url).read(.status).values
+        let witnesses = statuses.compactMap { NodeStatus(text: $0)?.witnessAddress }
+        let upgrade = try await value(ClusterKey.upgrade)
+        return Contents(
+            systemIdentifier: try await value(ClusterKey.initialize),
+            isUpgradeUnderway: upgrade.map { MajorUpgrade(stored: $0)?.isUnderway ?? true } ?? false,
+            members: Set(members), witnessAddresses: Set(witnesses))
+    }
+}

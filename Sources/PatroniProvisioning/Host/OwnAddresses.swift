@@ -1,0 +1,66 @@
+// The address at which the other machines reach this one.
+
+import Glibc
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+struct OwnAddresses: Sendable {
+    /// Without loopback and link-local addresses.
+    var all: [(interface: String, address: String)]
+    /// The interface of the default route.
+    var outward: String?
+
+    static var here: OwnAddresses {
+        let routes = (try? FileReading.text("/proc/net/route")) ?? ""
+        let rows = routes.split(separator: "\n").map { $0.split(separator: "\t") }
+        let outward = rows.first { $0.count > 1 && $0[1] == "00000000" }?.first
+        return OwnAddresses(all: interfaces(), outward: outward.map(String.init))
+    }
+
+    /// `given`: by the operator. `seen`: where the machine that invites this one saw its request come from.
+    func choose(given: String?, seen: String? = nil) throws(MachineFailure) -> String {
+        let addresses = all.map(\.address)
+        let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.listed("and"))"
+        if let given {
+            guard let own = addresses.first(where: { IPAddress($0) == IPAddress(given) }) else {
+                throw MachineFailure("--address \(given) is no IP address of this machine that others reach: \(choice)")
+            }
+            return own
+        }
+        if let seen {
+            guard let own = addresses.first(where: { IPAddress($0) == IPAddress(seen) }) else {
+                throw MachineFailure("the cluster sees this machine as \(seen), but \(choice): name one with --address")
+            }
+            return own
+        }
+        let older = all.filter { !$0.address.contains(":") }
+        let preferred = older.isEmpty ? all : older
+        let candidates = preferred.count > 1 ? preferred.filter { $0.interface == outward } : preferred
+        guard candidates.count == 1, let only = candidates.first else {
+            throw MachineFailure("say with --address where the other machines reach this one: \(choice)")
+        }
+        return only.address
+    }
+
+    private static func interfaces() -> [(interface: String, address: String)] {
+        var list: UnsafeMutablePointer<ifaddrs>?
+        guard getifaddrs(&list) == 0 else { return [] }
+        defer { freeifaddrs(list) }
+        var found: [(interface: String, address: String)] = []
+        var next = list
+        while let entry = next?.pointee {
+            next = entry.ifa_next
+            guard let socket = entry.ifa_addr else { continue }
+            var host = [CChar](repeating: 0, count: 64)
+            let size = socklen_t(MemoryLayout<sockaddr_in6>.size)
+            guard [AF_INET, AF_INET6].contains(Int32(socket.pointee.sa_family)),
+                getnameinfo(socket, size, &host, 63, nil, 0, NI_NUMERICHOST) == 0
+            else { continue }
+            let address = String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+            if address == "::1" || ["127.", "169.254.", "fe80:"].contains(where: address.hasPrefix) { continue }
+            found.append((String(cString: entry.ifa_name), address))
+        }
+        return found
+    }
+}

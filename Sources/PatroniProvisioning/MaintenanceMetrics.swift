@@ -1,0 +1,39 @@
+// The maintenance service's metrics, in Prometheus text format.
+
+import PatroniSupport
+
+/// Label values are valid node and cluster names, which need no escaping.
+struct MaintenanceMetrics: Sendable {
+    let node: MachineRecord
+    var at: WallTime
+    var failingJobs = 0
+    /// By node name. A witness has no agent, so the other nodes report its expiry.
+    var certificateExpiry: [String: WallTime] = [:]
+    /// Nil with an external DCS.
+    var voters: (total: Int, healthy: Int)?
+
+    var text: String {
+        var text = gauge(
+            "maintenance_last_run_timestamp_seconds", "When patroni-care last updated these metrics.",
+            [("", at.secondsSince1970)])
+        text += gauge("maintenance_failing_jobs", "Number of failing patroni-care jobs.", [("", Int64(failingJobs))])
+        text += gauge(
+            "certificate_expiry_timestamp_seconds", "When the first of a node's certificates expires.",
+            certificateExpiry.sorted { $0.key < $1.key }.map { (",node=\"\($0.key)\"", $0.value.secondsSince1970) })
+        guard let voters else { return text }
+        text += gauge("etcd_voters", "Number of voting etcd members.", [("", Int64(voters.total))])
+        text += gauge(
+            "etcd_healthy_voters", "Number of voting etcd members that respond and have a leader.",
+            [("", Int64(voters.healthy))])
+        text += gauge(
+            "etcd_has_quorum", "Value is 1 if a majority of the etcd voters is healthy, 0 otherwise.",
+            [("", voters.healthy > voters.total / 2 ? 1 : 0)])
+        return text
+    }
+
+    private func gauge(_ name: String, _ help: String, _ samples: [(labels: String, value: Int64)]) -> String {
+        "# HELP patroni_\(name) \(help)\n# TYPE patroni_\(name) gauge\n"
+            + samples.map { "patroni_\(name){scope=\"\(node.scope)\",name=\"\(node.name)\"\($0.labels)} \($0.value)\n" }
+            .joined()
+    }
+}

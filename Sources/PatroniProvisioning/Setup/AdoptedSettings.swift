@@ -1,0 +1,108 @@
+// Verifies that an adoption preserves every setting of the running server.
+
+import PatroniConfiguration
+import PatroniPostgres
+import PatroniSupport
+import SystemPackage
+
+/// Each setting must appear unchanged in the new configuration, or be one that the agent is known to replace.
+struct AdoptedSettings: Sendable {
+    /// Entries that the server could not load. A file entry that the command line overrides is reported as an error too, and so is
+    /// a valid `hostssl` rule while TLS is off.
+    static let query = """
+        SELECT pg_catalog.json_build_object(
+          'values', (SELECT pg_catalog.json_object_agg(name, value) FROM (\(ExplicitSettings.query)) AS settings),
+          'errors', ARRAY(
+            SELECT pg_catalog.concat(sourcefile, ':', sourceline, ': ', name || ': ', error)
+            FROM pg_catalog.pg_file_settings AS entry WHERE error IS NOT NULL AND NOT EXISTS (
+              SELECT FROM pg_catalog.pg_settings WHERE name = entry.name AND source IN ('command line', 'override'))
+            UNION ALL
+            SELECT pg_catalog.concat(pg_catalog.current_setting('hba_file'), ':', line_number, ': ', error)
+            FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL),
+          'pg_hba', pg_catalog.current_setting('hba_file'), 'pg_ident', pg_catalog.current_setting('ident_file'));
+        """
+
+    /// They locate the server and its files, or have no effect on a primary.
+    private static let managed: Set = [
+        "cluster_name", "config_file", "data_directory", "external_pid_file", "hba_file", "hot_standby", "ident_file",
+        "listen_addresses", "port", "primary_conninfo", "primary_slot_name", "promote_trigger_file",
+        "recovery_min_apply_delay", "stats_temp_directory",
+    ]
+
+    /// The result of ``query``.
+    let facts: JSON
+
+    /// Throws if `settings` would lose anything. Returns the deliberate changes, for the plan that the operator confirms.
+    func verify(against settings: JSONObject) throws(MachineFailure) -> [String] {
+        let errors = facts["errors"].words
+        guard errors.isEmpty else {
+            throw MachineFailure(
+                "cannot adopt the server: its configuration files have entries that are not in effect\n"
+                    + errors.map { "  \($0)\n" }.joined()
+                    + "HINT: Correct these entries, or restart PostgreSQL to apply them.")
+        }
+        try verifyReferences(in: settings)
+        let dynamic = settings["bootstrap"]?["dcs"]
+        let shared = dynamic?["postgresql"]?["parameters"]?.object ?? [:]
+        let new = Parameters(shared).merging(Parameters(settings["postgresql"]?["parameters"]?.object ?? [:]))
+        let old = Parameters(facts["values"]?.object ?? [:])
+        // The agent starts a stopped server as a standby, which cannot replay WAL of that level.
+        guard old["wal_level"] != "minimal" else {
+            throw MachineFailure(
+                "cannot adopt the server: wal_level is \"minimal\"\nHINT: Set it to \"replica\", and restart PostgreSQL."
+            )
+        }
+        var changes: [String] = []
+        for (name, value) in old.sorted where !Self.managed.contains(name.lowercased()) {
+            // A byte that is not valid UTF-8 was replaced when the value was read.
+            if new[name] == value, !value.unicodeScalars.contains("\u{FFFD}") { continue }
+            if name.lowercased() == "synchronous_standby_names" {
+                changes += try replaceSynchronousStandbys(value, isManaged: dynamic?["synchronous_mode"] == true)
+            } else if ControlledParameter.isControlled(name) {
+                // PostgreSQL's default of zero is raised too, but the operator has not chosen it.
+                if name == "wal_keep_size", value == "0" { continue }
+                changes.append("raise \(name) (now \(value)) to the value that replication requires")
+            } else if !name.hasPrefix("ssl") || old["ssl"] == "on" {
+                throw MachineFailure(
+                    "cannot adopt the server: parameter \"\(name)\" cannot be carried over\n"
+                        + "HINT: Remove it from the server's configuration, reload PostgreSQL, and set it again after "
+                        + "the adoption.")
+            }
+        }
+        return changes + (old["ssl"] == "on" ? [] : ["enable TLS with a certificate of the cluster's CA"])
+    }
+
+    private func replaceSynchronousStandbys(_ value: String, isManaged: Bool) throws(MachineFailure) -> [String] {
+        if value.isEmpty { return [] }
+        guard isManaged else {
+            throw MachineFailure(
+                "cannot adopt the server: synchronous_standby_names is set, and commits would become asynchronous\n"
+                    + "HINT: Use --synchronous to let the cluster choose synchronous standbys among its members, or "
+                    + "clear the parameter first.")
+        }
+        return ["replace synchronous_standby_names (now \(value)): commits are asynchronous until a second node joins"]
+    }
+
+    /// The agent writes the rules into the data directory, where a relative path would refer to another file.
+    private func verifyReferences(in settings: JSONObject) throws(MachineFailure) {
+        let data = FilePath(settings["postgresql"]?["data_dir"]?.string ?? "")
+        for key in ["pg_hba", "pg_ident"] {
+            let file = FilePath(facts[key]?.string ?? "")
+            guard file.removingLastComponent() != data else { continue }
+            for line in (settings["postgresql"]?[key]).words where Self.hasRelativeReference(line) {
+                throw MachineFailure(
+                    "cannot adopt the server: \"\(file)\" refers to another file by a relative path: \(line)\n"
+                        + "HINT: Replace the reference with the contents of that file, and reload PostgreSQL.")
+            }
+        }
+    }
+
+    private static func hasRelativeReference(_ line: String) -> Bool {
+        let tokens = line.split { $0.isWhitespace || $0 == "," }.prefix { !$0.hasPrefix("#") }
+        func isRelative(_ path: Substring) -> Bool { !path.drop { $0 == "\"" }.hasPrefix("/") }
+        if let first = tokens.first, ["include", "include_if_exists", "include_dir"].contains(first) {
+            return tokens.dropFirst().first.map(isRelative) ?? false
+        }
+        return tokens.contains { $0.hasPrefix("@") && isRelative($0.dropFirst()) }
+    }
+}

@@ -1,0 +1,105 @@
+// `init --adopt`: the configuration for a server that runs already, from what that server says.
+
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+struct Adoption: Sendable {
+    /// Roles of the agent's own, so that no password which is in use changes.
+    static let superuser = "patroni"
+    static let replicator = "patroni_replicator"
+
+    /// As `patroni --generate-config` writes it.
+    let draft: JSON
+    /// The server's replication slots. The agent drops slots that it is not told of, and with them their readers' place.
+    let slots: [String]
+    let settings: AdoptedSettings
+
+    init(draft: JSON, slots: [String] = [], settings: AdoptedSettings = AdoptedSettings(facts: .null)) {
+        (self.draft, self.slots, self.settings) = (draft, slots, settings)
+    }
+
+    init(_ sql: LocalSQL) async throws(MachineFailure) {
+        let roles = "'\(Self.superuser)', '\(Self.replicator)'"
+        let facts: String
+        do throws(MachineFailure) {
+            facts = try await sql.run(
+                "SELECT pg_catalog.pg_is_in_recovery(), count(*) FROM pg_catalog.pg_roles WHERE rolname IN (\(roles));")
+        } catch {
+            throw MachineFailure(
+                "--adopt needs a running server that lets the user postgres in through its socket (--port says which "
+                    + "one): \(error)")
+        }
+        if facts.hasPrefix("t") { throw MachineFailure("this server is a standby: adopt its primary") }
+        guard facts == "f|0" else {
+            throw MachineFailure("the agent needs the role names \(roles), and this server uses one: rename or drop it")
+        }
+        let program = FileReading.link("/proc/self/exe") ?? "patroni"
+        let text = try await sql.host.asPostgres.run([program, "--generate-config", "--dsn", sql.login()])
+        slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
+            .split(separator: " ").map(String.init)
+        draft = try MachineFailure.catching { try YAML.parse(text) }
+        // The output of a program is limited in size, and this section comes last.
+        guard draft["tags"] != nil else {
+            throw MachineFailure("cannot adopt the server: its configuration is too large")
+        }
+        let explicit = try await sql.run(AdoptedSettings.query)
+        settings = AdoptedSettings(facts: try MachineFailure.catching { try JSON.parse(explicit) })
+    }
+
+    /// The files in the data directory that the new configuration supersedes, with their contents. If they stayed, they would
+    /// override it or reach replicas with paths of this node.
+    var supersededFiles: [String: String] {
+        var files: [String: String] = [:]
+        for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
+            files[name] = try? FileReading.text(FilePath(dataDirectory).appending(name).string)
+        }
+        return files
+    }
+
+    /// The agent starts the server as a standby and promotes it, which resets unlogged relations. Each has an init fork.
+    func hasUnloggedRelations(_ tools: Tools) async throws(MachineFailure) -> Bool {
+        let directories = ["base", "pg_tblspc"].map { FilePath(dataDirectory).appending($0).string }
+        let search = ["-ignore_readdir_race", "-name", "*_init", "-print", "-quit"]
+        return try await !tools.run(["find", "-L"] + directories + search).isEmpty
+    }
+
+    var dataDirectory: String { draft["postgresql"]?["data_dir"]?.string ?? "" }
+    var programs: String { draft["postgresql"]?["bin_dir"]?.string ?? "" }
+
+    /// Puts the server's parameters and rules in the place of a new cluster's.
+    func apply(to tree: inout JSONObject) {
+        var shared = draft["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?.object ?? [:]
+        var local = draft["postgresql"]?["parameters"]?.object ?? [:]
+        // A server that encrypts keeps the certificate that its clients know.
+        let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
+        if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
+        // Custom parameters belong to the application, whatever they are called.
+        for (name, value) in shared.pairs where MemberSettings.isOfOneMachine(name) && !name.contains(".") {
+            shared[name] = .none
+            // Only Debian's service creates and uses these paths.
+            if ["external_pid_file", "stats_temp_directory"].contains(name) { continue }
+            if keepsCertificate || !name.hasPrefix("ssl") { local[name] = value }
+        }
+        // Without it pg_rewind can't bring a former primary back.
+        shared["wal_log_hints"] = "on"
+        let rules = [
+            "host all \(Self.superuser) all scram-sha-256", "hostssl replication \(Self.replicator) all scram-sha-256",
+        ]
+        tree.apply(patch: [
+            "bootstrap": ["initdb": .null, "dcs": ["postgresql": ["parameters": .object(shared)]]],
+            "postgresql": [
+                "authentication": [
+                    "superuser": ["username": .string(Self.superuser)],
+                    "replication": ["username": .string(Self.replicator)],
+                ],
+                "pg_hba": JSON(words: rules + (draft["postgresql"]?["pg_hba"]).words),
+                "pg_ident": draft["postgresql"]?["pg_ident"] ?? .null, "parameters": .object(local),
+            ],
+        ])
+        if !slots.isEmpty {
+            tree.set(.array(slots.map { ["name": .string($0)] }), at: ["bootstrap", "dcs", "ignore_slots"])
+        }
+    }
+}

@@ -1,0 +1,70 @@
+// The data directory that a new cluster begins with, and the agent's roles in it.
+
+import PatroniPlatform
+import PatroniSupport
+import SystemPackage
+
+/// The agent then finds a whole database, and takes it over as it does any other.
+struct FirstDatabase: Sendable {
+    let host: Host
+    let plan: SetupPlan
+
+    private var data: String { plan.postgres("data_dir") }
+
+    /// It is made beside its place and renamed, so no interruption leaves half a database there.
+    func create() async throws(MachineFailure) {
+        guard OwnedFile.isEmpty(data) else { return }
+        let (new, programs, postgres) = (data + ".unfinished", plan.postgres("bin_dir"), host.asPostgres)
+        let options = (plan.settings["bootstrap"]?["initdb"]?.array ?? []).flatMap { option in
+            option.string.map { ["--\($0)"] }
+                ?? (option.object?.pairs ?? []).map { "--\($0.key)=\($0.value.string ?? "")" }
+        }
+        try await postgres.run(["rm", "-rf", "--", new])
+        try await postgres.run(
+            [programs + "/initdb", "-D", new, "-U", "postgres", "--auth-local=peer", "--auth-host=scram-sha-256"]
+                + options, within: .seconds(600))
+        try await postgres.run(
+            [programs + "/postgres", "--single", "-D", new, "-c", "exit_on_error=on", "postgres"], input: roles)
+        try await postgres.run(["mv", "-T", "--", new, data])
+        try MachineFailure.catching { try DurableFile.syncDirectory(DurableFile.directory(of: data)) }
+    }
+
+    /// For an adopted server, while it still runs under its old service.
+    func addRoles() async throws(MachineFailure) {
+        _ = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
+            try await LocalSQL(host: host, port: plan.port).run(roles)
+        }
+    }
+
+    /// The member's configuration contains everything that these files set. A file that was modified since the plan was made
+    /// remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
+    func addMissingFiles() async throws(MachineFailure) {
+        for (name, planned) in plan.supersededFiles where !planned.isEmpty {
+            let file = FilePath(data).appending(name).string
+            guard let text = try? FileReading.text(file), !text.isEmpty else { continue }
+            if text == planned {
+                try await DebianRegistry.setAside(file, host.asPostgres)
+            } else {
+                host.say("WARNING: \"\(file)\" was modified during the adoption, and remains in effect")
+            }
+        }
+        let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]
+        try await host.asPostgres.run(["touch", "-a", "--"] + files.map { FilePath(data).appending($0).string })
+    }
+
+    /// One statement a line, as single-user mode wants it. Names and passwords are this program's own, and hold no quotes.
+    private var roles: String {
+        let quiet = [
+            "log_statement TO none", "log_min_duration_statement TO -1", "log_min_error_statement TO panic",
+            "password_encryption TO 'scram-sha-256'", "synchronous_commit TO local",
+        ]
+        let statements = ["superuser", "replication"].flatMap { kind in
+            let name = plan.postgres("authentication", kind, "username")
+            return [
+                "DO $$BEGIN IF pg_catalog.to_regrole('\(name)') IS NULL THEN CREATE ROLE \(name); END IF; END$$",
+                "ALTER ROLE \(name) LOGIN \(kind) PASSWORD '\(plan.postgres("authentication", kind, "password"))'",
+            ]
+        }
+        return (quiet.map { "SET \($0)" } + statements).map { $0 + ";\n" }.joined()
+    }
+}

@@ -1,0 +1,102 @@
+// The agent of this machine, and its cluster as the store and the members tell it.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniDCS
+import PatroniHTTP
+import PatroniMembers
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+struct LocalMember: Sendable {
+    let settings: JSONObject
+    private let configuration: ControlConfiguration
+    private let client: MemberClient
+    private let time: any TimeSource
+
+    /// From the files as they are now.
+    init(_ host: Host) throws(MachineFailure) {
+        let loader = ConfigurationLoader(path: host.layout.configuration, environment: [:])
+        try self.init(try MachineFailure.catching { try loader.load().values }, time: host.time)
+    }
+
+    init(_ settings: JSONObject, time: any TimeSource) throws(MachineFailure) {
+        let configuration = try MachineFailure.catching { try ControlConfiguration(local: settings) }
+        client = try MachineFailure.catching { try MemberClient(configuration.control, time: time) }
+        (self.settings, self.configuration, self.time) = (settings, configuration, time)
+    }
+
+    func cluster() async throws(MachineFailure) -> Cluster {
+        var quiet = Logger(label: "patroni.dcs")
+        quiet.logLevel = .critical
+        let place = configuration.storeConfiguration(
+            scope: configuration.scope ?? "", group: configuration.citus?.group)
+        do throws(StoreFailure) {
+            let store = try StoreFactory.make(configuration: place, isControl: true, time: time, logger: quiet)
+            let read = await Result.of { () async throws(StoreFailure) in
+                try await store.readCluster(by: time.now + .seconds(10))
+            }
+            await store.close()
+            return try read.get()
+        } catch { throw MachineFailure("the store can't be read: \(error)") }
+    }
+
+    /// Waits until this member takes writes or streams, and returns which. A copy may take as long as it needs.
+    func waitUntilInService(say: (String) -> Void) async throws(MachineFailure) -> String {
+        guard let own = configuration.ownMember else { throw MachineFailure("the configuration names no member") }
+        var (deadline, failures, isCopying) = (time.now + .seconds(120), Set<JSON>(), false)
+        var trouble = "its REST API does not answer"
+        while time.now < deadline, failures.count < 4 {
+            let status = await page("patroni", of: own)
+            if status?["replication_state"] == "streaming" { return "streams from the primary" }
+            if status?["role"] == "primary", status?["cluster_unlocked"] != true,
+                (try? await client.send(.get, to: own, "writes", by: time.now + .seconds(10)))?.isSuccess == true
+            {
+                return "is the primary, and takes writes at \(settings["postgresql"]?["connect_address"]?.string ?? "")"
+            }
+            if let state = status?["state"]?.string, let why = await page("why", of: own) {
+                if let at = why["last_failure"]?["at"] { failures.insert(at) }
+                trouble = why["last_failure"]?["why"]?.string ?? why["trouble"]?.string ?? "PostgreSQL is \(state)"
+                if [.creatingReplica, .starting].contains(MemberState(rawValue: state)) {
+                    deadline = time.now + .seconds(120)
+                }
+                if MemberState(rawValue: state) == .creatingReplica, !isCopying {
+                    isCopying = true
+                    say("copying the primary's data")
+                }
+            }
+            await time.sleep(until: time.now + .milliseconds(300))
+        }
+        throw MachineFailure(
+            "this member neither leads nor streams: \(trouble). journalctl -u patroni tells more; mend that, and "
+                + "repeat this command")
+    }
+
+    /// Lets the cluster choose the successor, as `patronictl switchover` does.
+    func switchOver(from leader: Member) async throws(MachineFailure) {
+        let answer: HTTPAnswer
+        do throws(HTTPFailure) {
+            answer = try await client.send(
+                .post, to: leader, "switchover", body: ["leader": .string(leader.name.text)],
+                by: time.now + .seconds(120)
+            )
+        } catch { throw MachineFailure("this member leads, and its agent does not answer: \(error)") }
+        guard answer.isSuccess else {
+            throw MachineFailure(
+                "this member leads, and can't hand over: \(answer.text.prefix(300)). patronictl ready tells what a "
+                    + "successor lacks")
+        }
+    }
+
+    /// A page of this node's own REST API.
+    func page(_ path: String) async -> JSON? {
+        guard let own = configuration.ownMember else { return nil }
+        return await page(path, of: own)
+    }
+
+    private func page(_ path: String, of member: Member) async -> JSON? {
+        await client.page(path, of: member, by: time.now + .seconds(3))
+    }
+}

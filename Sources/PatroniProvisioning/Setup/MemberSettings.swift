@@ -1,0 +1,123 @@
+// The configuration of a new cluster's first member, and of a member that joins.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniSupport
+
+struct MemberSettings: Sendable {
+    let layout: Layout
+    let name: String
+    let address: String
+
+    /// What differs from machine to machine.
+    struct Database: Sendable {
+        var dataDirectory: String
+        var programs: String
+        var port: Int
+    }
+
+    struct Passwords: Sendable { var superuser, replication, restAPI: String }
+
+    static let stores = ["etcd3", "consul", "zookeeper"]
+
+    /// `store`: the section of a store that is there; nil for the cluster's own etcd.
+    func first(scope: String, _ database: Database, _ passwords: Passwords, store: JSONObject?, locale: String)
+        -> JSONObject
+    {
+        var tree: JSONObject = [
+            "scope": .string(scope),
+            "restapi": ["authentication": ["username": "admin", "password": .string(passwords.restAPI)]],
+            "bootstrap": [
+                "dcs": [
+                    "ttl": 30, "loop_wait": 10, "retry_timeout": 10, "failsafe_mode": true, "synchronous_mode": false,
+                    "postgresql": ["use_pg_rewind": true],
+                ],
+                "initdb": [["encoding": "UTF8"], ["locale": .string(locale)], "data-checksums"],
+            ],
+            "postgresql": [
+                "authentication": [
+                    "superuser": ["username": "postgres", "password": .string(passwords.superuser)],
+                    "replication": [
+                        "username": "replicator", "password": .string(passwords.replication), "sslmode": "require",
+                    ],
+                ],
+                "pg_hba": [
+                    "local all all peer", "host all all all scram-sha-256",
+                    "hostssl replication replicator all scram-sha-256",
+                ],
+            ],
+        ]
+        tree.apply(patch: store ?? ownEtcd([layout.clientURL(address)]))
+        tree.apply(patch: own(database))
+        return tree
+    }
+
+    /// The same logins, rules and store as the member that has invited this one has now.
+    func joining(_ invitation: Invitation, _ database: Database) -> JSONObject {
+        let theirs = invitation.settings
+        var tree = JSONObject()
+        let shared =
+            ["scope", "namespace", "restapi.authentication", "ctl.authentication", "notifications"] + Self.stores
+            + ["authentication", "use_unix_socket", "pg_hba", "pg_ident", "parameters"].map { "postgresql.\($0)" }
+        for path in shared.map({ $0.split(separator: ".").map(String.init)[...] }) {
+            if let value = theirs.value(at: path) { tree.set(value, at: path) }
+        }
+        for name in tree["postgresql"]?["parameters"]?.object?.keys ?? [] where Self.isOfOneMachine(name) {
+            tree.set(.none, at: ["postgresql", "parameters", name])
+        }
+        if invitation.etcdMembers.isEmpty {
+            for (path, name) in Self.storeFiles(in: theirs) {
+                tree.set(.string("\(layout.certificates)/\(name)"), at: path[...])
+            }
+        } else {
+            tree.apply(patch: ownEtcd(invitation.etcdMembers.compactMap(\.clientURL) + [layout.clientURL(address)]))
+        }
+        tree.apply(patch: own(database))
+        return tree
+    }
+
+    /// Parameters of PostgreSQL that name files which another machine does not have.
+    static func isOfOneMachine(_ parameter: String) -> Bool {
+        parameter == "ssl" || parameter.hasSuffix("_file") || parameter.hasPrefix("ssl_passphrase")
+            || ["ssl_crl_dir", "stats_temp_directory"].contains(parameter)
+    }
+
+    /// The settings that name a store's certificates, and the names of their copies on a machine that joins.
+    static func storeFiles(in tree: JSONObject) -> [(path: [String], name: String)] {
+        stores.flatMap { store in
+            ["cacert", "cert", "key"].filter { tree[store]?[$0]?.string != nil }.map {
+                ([store, $0], "\(store)-\($0).pem")
+            }
+        }
+    }
+
+    private func ownEtcd(_ urls: [String]) -> JSONObject {
+        let hosts = Set(urls).sorted().map { String($0.trimmingPrefix("https://")) }
+        let identity = JSON.string(layout.memberIdentity)
+        return [
+            "etcd3": [
+                "hosts": JSON(words: hosts), "protocol": "https", "cacert": .string(layout.authority), "cert": identity,
+                "key": identity,
+            ]
+        ]
+    }
+
+    private func own(_ database: Database) -> JSONObject {
+        let identity = JSON.string(layout.memberIdentity)
+        return [
+            "name": .string(name),
+            "restapi": [
+                "listen": .string("*:\(layout.ports.restAPI)"),
+                "connect_address": .string("\(Endpoint(host: address, port: layout.ports.restAPI))"),
+                "certfile": identity,
+            ],
+            "ctl": ["cacert": .string(layout.authority), "certfile": identity],
+            "postgresql": [
+                "listen": .string("*:\(database.port)"),
+                "connect_address": .string("\(Endpoint(host: address, port: database.port))"),
+                "data_dir": .string(database.dataDirectory), "bin_dir": .string(database.programs),
+                "parameters": ["ssl": "on", "ssl_cert_file": identity, "ssl_key_file": identity],
+            ],
+        ]
+    }
+}

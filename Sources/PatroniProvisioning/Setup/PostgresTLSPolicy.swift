@@ -1,0 +1,38 @@
+// The TLS requirements that a new cluster places on superuser, replication and rewind connections.
+
+import PatroniConfiguration
+import PatroniSupport
+
+/// Only `init` applies this policy. A node that joins copies the settings of an existing member.
+struct PostgresTLSPolicy: Sendable {
+    let layout: Layout
+
+    /// `isAdopted`: the server existed before the cluster, so its socket directory and its `pg_hba` rules are the operator's.
+    func apply(to settings: inout JSONObject, isAdopted: Bool) {
+        let postgres = settings["postgresql"]
+        let superuser = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
+        var rules = ["hostnossl all \(superuser) all reject"]
+        let verification: JSON
+        if postgres?["parameters"]?["ssl_cert_file"]?.string == layout.memberIdentity {
+            verification = ["sslmode": "verify-full", "sslrootcert": .string(layout.authority)]
+            // libpq does not use TLS on a socket, so a bad certificate cannot lock the agent out of its own server.
+            settings.set(.bool(true), at: ["postgresql", "use_unix_socket"])
+            if isAdopted {
+                rules.append("local all \(superuser) scram-sha-256")
+            } else {
+                settings.set(
+                    .string("/var/run/postgresql"), at: ["postgresql", "parameters", "unix_socket_directories"])
+            }
+        } else {
+            // The cluster's CA did not sign this server's certificate. SCRAM with channel binding authenticates it instead.
+            verification = ["sslmode": "require", "channel_binding": "require"]
+        }
+        // pg_rewind uses the superuser's settings.
+        settings.apply(patch: [
+            "postgresql": [
+                "authentication": ["superuser": verification, "replication": verification],
+                "pg_hba": JSON(words: rules + (postgres?["pg_hba"]).words),
+            ]
+        ])
+    }
+}

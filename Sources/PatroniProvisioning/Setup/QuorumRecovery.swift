@@ -1,0 +1,114 @@
+// `patroni remove --force`: continues the cluster with this node alone after etcd has lost quorum.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniDCSCore
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+struct QuorumRecovery: Sendable {
+    let host: Host
+    let machine: MachineRecord
+    let admin: EtcdAdmin
+
+    /// What this node knows without a quorum.
+    struct State: Sendable {
+        var cluster: Cluster?
+        var configuration: EffectiveConfiguration
+        var risk: SurvivorRisk
+    }
+
+    private var name: MemberName { MemberName(machine.name) }
+    private var url: String { host.layout.clientURL(machine.address) }
+
+    func inspect(voters: Int) async throws(MachineFailure) -> State {
+        guard FileReading.exists(host.layout.memberFile) else {
+            throw MachineFailure(
+                "cannot continue with this node alone: it has no database\n"
+                    + "HINT: Run this command on a surviving database node.")
+        }
+        let local = try LocalMember(host).settings
+        var configuration = try MachineFailure.catching { try EffectiveConfiguration(local: local, dynamic: [:]) }
+        let prefix = ClusterPath(configuration.agent.cluster).prefix
+        let cluster = await admin.hasSeenLeader(url) ? try? await readLocalCopy(prefix: prefix) : nil
+        if let dynamic = cluster?.configuration?.values {
+            configuration = (try? EffectiveConfiguration(local: local, dynamic: dynamic)) ?? configuration
+        }
+        let risk = SurvivorRisk(name: name, cluster: cluster, settings: configuration.cluster, voters: voters)
+        return State(cluster: cluster, configuration: configuration, risk: risk)
+    }
+
+    /// etcd starts once as the only member of its cluster, with everything that it has stored.
+    func restartEtcdAlone() async throws(MachineFailure) {
+        try await host.services.stop(Services.etcd)
+        try await EtcdSnapshots(host: host).copyOwn(before: "forced-removal")
+        try OwnedFile.folder(host.layout.etcdRuntime, for: .owner)
+        try OwnedFile.write(host.layout.etcdOnce, "ETCD_FORCE_NEW_CLUSTER=true\n", for: .owner)
+        defer { try? OwnedFile.remove(host.layout.etcdOnce) }
+        try await host.services.restart(Services.etcd)
+        if try StoreFile(layout: host.layout).follow(try await admin.promote(machine.address)) {
+            try await host.services.reloadIfRunning(Services.agent)
+        }
+    }
+
+    /// Why the operator's own settings prevent a promotion, or nil.
+    func promotionObstacle(_ state: State) -> String? {
+        if state.cluster?.leaderName == name { return nil }
+        if state.configuration.cluster.isPaused {
+            return "the cluster is in maintenance mode. Run \"patronictl resume\""
+        }
+        if !state.configuration.agent.tags.mayLead {
+            return
+                "its tags prevent it. Remove nofailover or failover_priority from its configuration and reload patroni"
+        }
+        return nil
+    }
+
+    /// A manual failover overrides the rules that keep a stale or asynchronous replica from becoming leader, except for the
+    /// failsafe list. The next leader writes that list again.
+    func requestPromotion(_ state: State) async throws(MachineFailure) {
+        let prefix = ClusterPath(state.configuration.agent.cluster).prefix
+        let cluster = try await readLocalCopy(prefix: prefix)
+        if cluster.leaderName == name { return }
+        if let failsafe = cluster.failsafe, failsafe[name] == nil {
+            try await admin.call(url, "kv/deleterange", ["key": .string(Base64.encode(prefix + ClusterKey.failsafe))])
+        }
+        let request = FailoverRequest(leader: nil, candidate: name).json.text()
+        try await admin.call(
+            url, "kv/put",
+            ["key": .string(Base64.encode(prefix + ClusterKey.failover)), "value": .string(Base64.encode(request))])
+    }
+
+    /// The lock of the former leader has to expire first, which takes up to one `ttl`.
+    func waitForPromotion(_ state: State) async throws(MachineFailure) {
+        let member = try LocalMember(host)
+        try await eventually(within: state.configuration.cluster.ttl * 2 + .seconds(60)) { () throws(MachineFailure) in
+            let status = await member.page("patroni")
+            if status?["role"] == "primary" || status?["role"] == "standby_leader", status?["state"] == "running",
+                status?["cluster_unlocked"] != true, (try? await member.cluster())?.leaderName == name
+            {
+                return
+            }
+            throw MachineFailure(
+                "etcd is running, but \(name) has not become the leader\nHINT: \"patronictl why\" and \"journalctl -u "
+                    + "patroni\" show the reason. Fix it, and repeat this command.")
+        }
+    }
+
+    /// A serializable read needs no quorum.
+    private func readLocalCopy(prefix: String) async throws(MachineFailure) -> Cluster {
+        let range: JSONObject = [
+            "key": .string(Base64.encode(prefix)), "range_end": .string(Base64.encode(prefix.dropLast() + "0")),
+            "serializable": true,
+        ]
+        var keys: [String: StoredKey] = [:]
+        for row in try await admin.call(url, "kv/range", range)["kvs"]?.array ?? [] {
+            func bytes(_ field: String) -> [UInt8] { row[field]?.string.flatMap(Base64.decode) ?? [] }
+            keys[String(decoding: bytes("key").dropFirst(prefix.utf8.count), as: UTF8.self)] = StoredKey(
+                value: String(decoding: bytes("value"), as: UTF8.self),
+                version: KeyVersion(row["mod_revision"]?.string ?? "0"))
+        }
+        return Cluster(keys: keys)
+    }
+}

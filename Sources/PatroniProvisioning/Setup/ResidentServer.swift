@@ -1,0 +1,112 @@
+// A PostgreSQL server that is on the machine already, as Debian's package starts one. Its files are never removed.
+
+import PatroniPlatform
+import PatroniPostgres
+import PatroniSupport
+import SystemPackage
+
+struct ResidentServer: Sendable, Equatable {
+    var dataDirectory: String
+    /// The service that runs it.
+    var unit: String?
+    /// Debian's `start.conf`, which says whether it starts with the machine.
+    var startFile: String?
+
+    init(dataDirectory: String, unit: String? = nil, startFile: String? = nil) {
+        (self.dataDirectory, self.unit, self.startFile) = (dataDirectory, unit, startFile)
+    }
+
+    init?(_ json: JSON?) {
+        guard let data = json?["data"]?.string else { return nil }
+        self.init(dataDirectory: data, unit: json?["unit"]?.string, startFile: json?["start_file"]?.string)
+    }
+
+    var json: JSON { ["data": .string(dataDirectory), "unit": JSON(unit), "start_file": JSON(startFile)] }
+
+    /// One of Debian's clusters that has this port now, or will want it at the next boot.
+    static func debian(on port: Int, _ host: Host) async throws(MachineFailure) -> ResidentServer? {
+        guard Machine.findProgram("pg_lsclusters") != nil else { return nil }
+        for line in try await host.tools.run(["pg_lsclusters", "--no-header"]).split(separator: "\n") {
+            // Version, name, port, status, owner, data directory, log.
+            let row = line.split(separator: " ")
+            guard row.count >= 6, Int(row[2]) == port else { continue }
+            let startFile = "/etc/postgresql/\(row[0])/\(row[1])/start.conf"
+            let lines = ((try? FileReading.text(startFile)) ?? "auto").split(separator: "\n")
+            guard row[3].hasPrefix("online") || lines.contains(where: { $0.hasPrefix("auto") }) else { continue }
+            return ResidentServer(
+                dataDirectory: String(row[5]), unit: "postgresql@\(row[0])-\(row[1]).service", startFile: startFile)
+        }
+        return nil
+    }
+
+    /// A server that Debian's tools don't know. A service counts as its own only if it is named after PostgreSQL: a server
+    /// started by hand lives in the service of a login.
+    static func other(in dataDirectory: String) -> ResidentServer {
+        let pid = (try? FileReading.text(dataDirectory + "/postmaster.pid"))?.prefix(while: \.isNumber) ?? ""
+        let groups = (try? FileReading.text("/proc/\(pid)/cgroup")) ?? ""
+        let unit = groups.split { $0 == "/" || $0 == "\n" }.last { $0.hasSuffix(".service") && $0.contains("postgres") }
+        return ResidentServer(dataDirectory: dataDirectory, unit: unit.map(String.init))
+    }
+
+    var isRunning: Bool { ServerPrograms.folder(ofServerIn: dataDirectory) != nil }
+
+    /// Debian's service passes these variables to the server, for example as credentials for `archive_command`.
+    func requireEmptyEnvironment() throws(MachineFailure) {
+        guard let startFile else { return }
+        let file = FilePath(startFile).removingLastComponent().appending("environment").string
+        let lines = ((try? FileReading.text(file)) ?? "").split(whereSeparator: \.isNewline)
+        guard lines.contains(where: { $0.prefix { $0 != "#" }.contains("=") }) else { return }
+        throw MachineFailure(
+            "cannot adopt the server: \"\(file)\" sets environment variables\n"
+                + "HINT: Move them to /etc/patroni_env.conf as NAME=VALUE, and copy that file to every node that joins."
+        )
+    }
+
+    /// Stops it in good order, and keeps it from starting with the machine.
+    func retire(_ host: Host) async throws(MachineFailure) {
+        if let startFile {
+            let text =
+                "# patroni runs PostgreSQL on this port. auto would start this server with the machine.\nmanual\n"
+            try OwnedFile.write(startFile, text, for: .all)
+            try await host.tools.run(["systemctl", "daemon-reload"])
+            if let unit { try await host.services.stop(unit) }
+        } else if let unit {
+            try await host.services.switchOff(unit)
+        }
+        guard let programs = ServerPrograms.folder(ofServerIn: dataDirectory) else { return }
+        try await host.asPostgres.run(
+            [programs + "/pg_ctl", "stop", "-D", dataDirectory, "-m", "fast", "-t", "900"], within: .seconds(910))
+    }
+}
+
+/// SQL on a server of this machine, as `postgres` through its socket.
+struct LocalSQL: Sendable {
+    let host: Host
+    let port: Int
+
+    @discardableResult
+    func run(_ script: String, in database: String = "postgres") async throws(MachineFailure) -> String {
+        let words = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-d", login(database)]
+        return String(try await host.asPostgres.run(words, input: Self.session + script).filter { $0 != "\n" })
+    }
+
+    /// Overrides the defaults of an existing server under which the statements would fail.
+    private static let session = """
+        SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
+        SET statement_timeout = 0; SET lock_timeout = 0; SET ROLE NONE;
+
+        """
+
+    func login(_ database: String = "postgres") -> String {
+        "host=/var/run/postgresql port=\(port) user=postgres dbname=\(database)"
+    }
+
+    /// Nothing was made there since `initdb`, whose objects have numbers below 16384.
+    func isUnused() async throws(MachineFailure) -> Bool {
+        let catalogs = ["database", "authid", "class", "proc", "type", "namespace", "largeobject_metadata"]
+        let made = catalogs.map { "EXISTS (SELECT FROM pg_catalog.pg_\($0) WHERE oid >= 16384)" }
+        let question = "SELECT pg_catalog.pg_is_in_recovery() OR \(made.joined(separator: " OR "));"
+        for database in ["postgres", "template1"] where try await run(question, in: database) != "f" { return false }
+        return true
+    }
+}

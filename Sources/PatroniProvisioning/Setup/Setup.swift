@@ -1,0 +1,146 @@
+// Carries a plan out step by step, for `init` and `join` alike, and notes each step's end.
+
+import PatroniPlatform
+import PatroniSupport
+
+struct Setup {
+    let host: Host
+    private(set) var machine: MachineRecord
+    private var layout: Layout { host.layout }
+
+    /// What will be done, in the operator's words.
+    static func announcement(_ machine: MachineRecord, _ layout: Layout) -> String {
+        guard let plan = machine.plan else { return "" }
+        var lines = [
+            machine.role == .founder
+                ? "make a certificate authority, certificates and passwords" : "make this machine's certificates"
+        ]
+        if plan.endsIdleEtcd { lines.append("switch off etcd.service, which holds no keys") }
+        if machine.runsEtcd { lines.append("run a member of etcd at \(layout.clientURL(machine.address))") }
+        let data = plan.postgres("data_dir")
+        if plan.adopts {
+            lines.append("add the roles \(Adoption.superuser) and \(Adoption.replicator) to the server in \(data)")
+            lines.append("take it out of its service and RESTART it once, listening on all addresses")
+        } else if machine.role != .witness {
+            if let server = plan.resident {
+                lines.append("switch off the server in \(server.dataDirectory), which has the port; its files stay")
+            }
+            lines.append(machine.role == .founder ? "create a database in \(data)" : "copy the database to \(data)")
+        }
+        if machine.role != .witness { lines.append("write \(layout.memberFile), and start the service patroni") }
+        lines.append("start the service patroni-care")
+        return "\(machine.name) at \(machine.address), for the cluster \(machine.scope). This will\n"
+            + lines.map { "  - \($0)" }.joined(separator: "\n")
+    }
+
+    /// On a machine that is set up it changes no file: it starts what is stopped, and waits for it.
+    mutating func run() async throws(MachineFailure) -> MachineRecord {
+        try machine.write(layout)
+        while var plan = machine.plan {
+            try await carryOut(plan)
+            guard let next = SetupPlan.Step.allCases.drop(while: { $0 != plan.next }).dropFirst().first else { break }
+            plan.next = next
+            machine.stage = .settingUp(plan)
+            try machine.write(layout)
+        }
+        if machine.runsEtcd { try await host.services.switchOn(Services.etcd) }
+        if machine.role != .witness {
+            let postgres = try LocalMember(host).settings["postgresql"]
+            if let data = postgres?["data_dir"]?.string, postgres?["config_dir"] == nil {
+                try await DebianRegistry(host: host).unregister(data)
+            }
+            try await host.services.switchOn(Services.agent)
+            host.say("\(machine.name) \(try await LocalMember(host).waitUntilInService(say: host.say))")
+        }
+        machine.stage = .member
+        try machine.write(layout)
+        try await host.services.switchOn(Services.care)
+        return machine
+    }
+
+    private func carryOut(_ plan: SetupPlan) async throws(MachineFailure) {
+        let database = FirstDatabase(host: host, plan: plan)
+        switch plan.next {
+        case .certificates: try await writeCertificates(plan)
+        case .etcd: if machine.runsEtcd { try await startEtcd(plan) }
+        case .roles: if plan.adopts { try await database.addRoles() }
+        case .database:
+            guard machine.role != .witness else { return }
+            try await plan.resident?.retire(host)
+            let parent = DurableFile.directory(of: plan.postgres("data_dir"))
+            if !FileReading.exists(parent) { try OwnedFile.folder(parent, of: layout.postgres, mode: 0o755) }
+            if plan.adopts {
+                try await database.addMissingFiles()
+            } else if machine.role == .founder {
+                try await database.create()
+            }
+        case .configuration:
+            guard machine.role != .witness else { return }
+            try OwnedFile.write(layout.memberFile, MemberFile.text(plan.settings), for: .group(of: layout.postgres))
+        case .agent: break
+        }
+    }
+
+    private func writeCertificates(_ plan: SetupPlan) async throws(MachineFailure) {
+        let agent = OwnedFile.Readers.group(of: layout.postgres)
+        try OwnedFile.folder(layout.certificates, for: agent)
+        var files = plan.files
+        if machine.role == .founder {
+            // Nothing trusts the authority before this step has ended, so a repeated step may make a new one.
+            let new = try await CertificateAuthority(host: host).create(for: machine.scope)
+            files = [SetupPlan.authority: new.certificate, SetupPlan.authorityKey: new.key]
+        }
+        for (name, text) in files {
+            if name == SetupPlan.authorityKey {
+                try OwnedFile.write(layout.authorityKey, text, for: .owner)
+            } else {
+                try OwnedFile.write("\(layout.certificates)/\(DurableFile.name(of: name))", text, for: agent)
+            }
+        }
+        if machine.runsEtcd {
+            try OwnedFile.folder(layout.etcdConfiguration, for: .group(of: layout.etcd))
+            try OwnedFile.write(
+                layout.etcdAuthority, try OwnedFile.read(layout.authority), for: .group(of: layout.etcd))
+        }
+        try await CertificateAuthority(host: host).issue(for: machine)
+    }
+
+    /// Whether an earlier attempt at this step has left data of etcd that must be deleted. No agent has written to a founder's
+    /// etcd yet, and a first start that was cut short may never elect a leader. A member that was removed meanwhile can't start
+    /// under its old identity.
+    private func hasUselessEtcdData(_ admin: EtcdAdmin) async -> Bool {
+        if OwnedFile.isEmpty(layout.etcdData) { return false }
+        if machine.role == .founder { return true }
+        guard let survey = try? await admin.survey() else { return false }
+        return survey.hasMajority && survey.member(at: machine.address) == nil
+    }
+
+    private func startEtcd(_ plan: SetupPlan) async throws(MachineFailure) {
+        if plan.endsIdleEtcd { try await host.services.switchOff("etcd.service") }
+        let admin = try EtcdAdmin(host, machine)
+        var others: [EtcdSurvey.Member] = []
+        if await hasUselessEtcdData(admin) {
+            try await host.services.stop(Services.etcd)
+            try OwnedFile.remove(layout.etcdData)
+        }
+        if machine.role != .founder {
+            let survey = try await admin.addLearner(
+                machine.name, at: machine.address, hasData: !OwnedFile.isEmpty(layout.etcdData))
+            others = survey.members.filter { $0.address != machine.address }
+        }
+        try OwnedFile.folder(layout.etcdData, of: layout.etcd, mode: 0o700)
+        try EtcdSettings(layout: layout).write(for: machine, joining: others)
+        try await host.services.switchOn(Services.etcd)
+        let survey = try await admin.promote(machine.address)
+        try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
+            try await admin.note(machine.name, hasDeparted: false, try admin.voter(in: survey))
+        }
+        try StoreFile(layout: layout).follow(survey)
+        try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
+            guard try await NodeMembership(host: host, machine: machine).record(admin) else {
+                throw MachineFailure("etcd on this node has no leader\nHINT: See \"journalctl -u patroni-etcd\".")
+            }
+        }
+        host.say("etcd runs on \(survey.voters.map(\.label).listed("and"))")
+    }
+}

@@ -1,0 +1,49 @@
+// Which commits are lost if the cluster continues with one surviving node.
+
+import PatroniClusterModel
+
+/// The evidence is the survivor's own copy of etcd. That copy cannot show what the other nodes did during a network partition, so
+/// no case proves that nothing is lost.
+enum SurvivorRisk: Sendable, Equatable {
+    case wasLeader
+    /// The other nodes had no quorum of their own, so the primary could not stop waiting for this standby.
+    case wasSynchronousStandby
+    /// With a quorum of their own, the other nodes drop an unreachable standby from `/sync` and continue to commit.
+    case mightHaveBeenDropped
+    case wasAsynchronousReplica
+    /// The local etcd has not been part of a quorum since it started, so the other nodes might have continued for any length of time.
+    case wasOffline
+
+    /// `cluster`: the survivor's copy of the cluster's keys, or nil if its etcd has not had a leader since it started.
+    init(name: MemberName, cluster: Cluster?, settings: ClusterSettings, voters: Int) {
+        guard let cluster else {
+            self = .wasOffline
+            return
+        }
+        let sync = cluster.sync
+        if cluster.leaderName ?? (settings.isSynchronous ? sync.leader : nil) == name {
+            self = .wasLeader
+        } else if settings.isSynchronous, sync.hasStandby(name), sync.quorum == 0 {
+            self = voters > 2 ? .mightHaveBeenDropped : .wasSynchronousStandby
+        } else {
+            self = .wasAsynchronousReplica
+        }
+    }
+
+    var requiresConsent: Bool { self != .wasLeader && self != .wasSynchronousStandby }
+
+    func warning(for name: String) -> String {
+        let partition =
+            "If the other nodes kept running without \(name), as in a network partition, their later commits are lost."
+        return switch self {
+        case .wasLeader: "\(name) was the leader when it lost quorum. \(partition)"
+        case .wasSynchronousStandby, .mightHaveBeenDropped:
+            "\(name) was a synchronous standby when it lost quorum. \(partition)"
+        case .wasAsynchronousReplica:
+            "\(name) was not required to confirm every commit. All commits that it has not received are lost."
+        case .wasOffline:
+            "etcd on \(name) is down or has not had quorum since it started, so the data on \(name) might be stale. All "
+                + "commits that the other nodes made while it was down are lost."
+        }
+    }
+}

@@ -1,0 +1,122 @@
+// The cluster's certificate authority (CA). Database nodes hold its key, and witnesses only its certificate.
+
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+/// The clock is not trusted. A certificate starts when the CA certificate does, and never expires before the one that it
+/// replaces. Every peer that accepted the old certificate therefore accepts the new one, whatever any clock shows.
+struct CertificateAuthority: Sendable {
+    static let certificateLife = Duration.seconds(365 * 86400)
+    /// etcd reads the CA certificate only at startup, so it has to outlast the cluster.
+    private static let ownLife = Duration.seconds(100 * 365 * 86400)
+
+    let host: Host
+    private var layout: Layout { host.layout }
+
+    var hasKey: Bool { FileReading.exists(layout.authorityKey) }
+
+    func validity() throws(MachineFailure) -> CertificateLife {
+        guard let life = CertificateLife(pem: try OwnedFile.read(layout.authority)) else {
+            throw MachineFailure("\"\(layout.authority)\" does not contain a certificate")
+        }
+        return life
+    }
+
+    /// Creates a CA, as PEM texts. It is valid from 1970, so a clock that is ahead during `init` does no harm.
+    func create(for scope: String) async throws(MachineFailure) -> (certificate: String, key: String) {
+        let extensions = "basicConstraints = critical, CA:true, pathlen:0\nkeyUsage = critical, keyCertSign"
+        let request = try await SigningRequest(host.tools)
+        let period = (WallTime(secondsSince1970: 0), host.time.wallTime + Self.ownLife)
+        let certificate = try await sign(
+            request.text, "/O=patroni/CN=\(scope)", extensions, period, ownKey: request.key)
+        return (certificate, request.key)
+    }
+
+    /// Installs the certificates of a node that is being set up.
+    func issue(for machine: MachineRecord) async throws(MachineFailure) {
+        let certificates = NodeCertificates(host: host, node: machine)
+        if hasKey { return try await certificates.renew() }
+        // A witness has received its certificate from the join service.
+        try await certificates.install(try OwnedFile.read(layout.memberIdentity))
+    }
+
+    /// Returns a new certificate followed by its key.
+    func identity(for subject: CertificateSubject, replacing expiry: WallTime?) async throws(MachineFailure) -> String {
+        let request = try await SigningRequest(host.tools)
+        return try await sign(request.text, for: subject, replacing: expiry) + request.key
+    }
+
+    /// Uses only the public key of `request`. `expiry` is the end of the certificate that the new one replaces.
+    func sign(_ request: String, for subject: CertificateSubject, replacing expiry: WallTime?)
+        async throws(MachineFailure) -> String
+    {
+        let (own, now) = (try validity(), host.time.wallTime)
+        guard own.isGood(at: now) else {
+            throw MachineFailure(
+                "could not sign a certificate: the clock (\(now.iso8601())) is outside the validity period of the CA")
+        }
+        let end = min(max(now + Self.certificateLife, expiry ?? now), own.end)
+        return try await sign(request, subject.distinguishedName, subject.extensions, (own.start, end), ownKey: nil)
+    }
+
+    /// The first certificate of `text` and its SHA-256 hash. Any further certificates are discarded, so they gain no trust.
+    static func first(in text: String, _ tools: Tools) async throws(MachineFailure) -> (pem: String, hash: String) {
+        let output = try await tools.run(["openssl", "x509", "-fingerprint", "-sha256"], input: text)
+        let parts = output.split(separator: "\n", maxSplits: 1)
+        guard parts.count == 2, let hash = parts[0].split(separator: "=").last else {
+            throw MachineFailure("openssl did not print the fingerprint of the certificate")
+        }
+        return (String(parts[1]), hash.lowercased().filter(\.isHexDigit))
+    }
+
+    /// Uses `openssl ca`, the only command of OpenSSL 3.0 that can set the start date. With `ownKey`, the result is self-signed.
+    private func sign(
+        _ request: String, _ subject: String, _ extensions: String, _ period: (start: WallTime, end: WallTime),
+        ownKey: String?
+    ) async throws(MachineFailure) -> String {
+        try await host.withScratch { folder throws(MachineFailure) in
+            let files = [
+                "index": "", "openssl.cnf": Self.settings(in: folder, extensions), "request": request,
+                "key": ownKey ?? "",
+            ]
+            for (name, text) in files { try OwnedFile.write("\(folder)/\(name)", text, for: .owner) }
+            let signer =
+                ownKey == nil
+                ? ["-cert", layout.authority, "-keyfile", layout.authorityKey]
+                : ["-selfsign", "-keyfile", folder + "/key"]
+            return try await host.tools.run(
+                [
+                    "openssl", "ca", "-config", folder + "/openssl.cnf", "-batch", "-notext", "-in",
+                    folder + "/request",
+                    "-subj", subject, "-startdate", Self.date(period.start), "-enddate", Self.date(period.end),
+                ] + signer)
+        }
+    }
+
+    private static func settings(in folder: String, _ extensions: String) -> String {
+        """
+        [ca]
+        default_ca = cluster
+        [cluster]
+        database = \(folder)/index
+        new_certs_dir = \(folder)
+        serial = \(folder)/serial
+        rand_serial = yes
+        default_md = sha256
+        policy = subjects
+        x509_extensions = extensions
+        [subjects]
+        organizationName = supplied
+        organizationalUnitName = optional
+        commonName = optional
+        [extensions]
+        subjectKeyIdentifier = hash
+        \(extensions)
+
+        """
+    }
+
+    /// `20261225182000Z`.
+    private static func date(_ time: WallTime) -> String { time.iso8601().filter(\.isNumber).prefix(14) + "Z" }
+}

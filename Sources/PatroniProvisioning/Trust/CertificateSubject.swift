@@ -1,0 +1,38 @@
+// Whom a certificate identifies: a node, or the join service.
+
+import PatroniHTTP
+import PatroniSupport
+
+/// The values are written into an OpenSSL configuration file, so an instance exists only for a valid name and address.
+struct CertificateSubject: Sendable {
+    /// Only the join service's certificate has this name. It is not a valid member name, so no node can obtain it.
+    static let joinServiceName = "_join.patroni.invalid"
+    static let joinService = CertificateSubject(
+        unit: joinServiceName, usage: "serverAuth", names: ["DNS:\(joinServiceName)"])
+
+    /// There is no common name: etcd's gateway rejects certificates that have one if authentication is enabled.
+    let distinguishedName: String
+    let extensions: String
+
+    init(name: String, address: String) throws(MachineFailure) {
+        try MachineRecord.check(name, as: "the node name")
+        guard IPAddress(address) != nil, address.utf8.allSatisfy(Array("0123456789abcdefABCDEF.:".utf8).contains) else {
+            throw MachineFailure("\(JSON.string(address).text()) is not a valid IP address")
+        }
+        // etcd's gateway connects to its own server with the server certificate, so both purposes are required. Before
+        // version 15, libpq compares an IP address only with DNS entries.
+        self.init(
+            unit: name, usage: "serverAuth, clientAuth",
+            names: ["IP:\(address)", "IP:127.0.0.1", "DNS:localhost", "DNS:\(name)", "DNS:\(address)"])
+    }
+
+    private init(unit: String, usage: String, names: [String]) {
+        distinguishedName = "/O=patroni/OU=\(unit)"
+        extensions = """
+            basicConstraints = critical, CA:false
+            keyUsage = critical, digitalSignature
+            extendedKeyUsage = \(usage)
+            subjectAltName = \(names.joined(separator: ", "))
+            """
+    }
+}

@@ -1,0 +1,120 @@
+// The join service, which `patroni join` queries. It changes nothing, and listens only while a token is valid.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+import Synchronization
+
+/// `GET /authority` requires a token's name. `GET /invitation` and `POST /certificate` require its secret. Any other request gets
+/// an empty 403, or 429 while its address is rate-limited.
+final class JoinServer: RequestHandler {
+    typealias Inviting = @Sendable (_ isWitness: Bool, _ client: String) async throws(MachineFailure) -> Invitation
+
+    private let host: Host
+    private let invite: Inviting
+    private let log = Logger(label: "patroni.door")
+    private let limiter = Mutex(AuthRateLimiter())
+    private let signatures = Atomic(0)
+
+    init(_ host: Host, invite: @escaping Inviting) {
+        self.host = host
+        self.invite = invite
+    }
+
+    /// Returns when the last token has expired. `opened` is called once the server listens, or if there is no token.
+    func serve(at address: String, opened: @Sendable () -> Void) async throws(MachineFailure) {
+        if await tokens().isEmpty { return opened() }
+        // The node's certificate would prove nothing, because the postgres and etcd users of every node can read one.
+        let identity = host.layout.joinRuntime + "/service.pem"
+        try OwnedFile.folder(host.layout.joinRuntime, for: .owner)
+        try OwnedFile.write(
+            identity, try await authority().identity(for: .joinService, replacing: ownExpiry), for: .owner)
+        let place = Endpoint(host: address, port: host.layout.ports.door)
+        var options = ServerOptions(
+            listen: place, tls: ServerTLSSettings(identity: TLSIdentity(certificateFile: identity)))
+        (options.limits.body, options.limits.head, options.limits.connections) = (2048, 2048, 64)
+        let server = HTTPServer(handler: self, log: log, time: host.time)
+        do throws(ServerFailure) { try await server.apply(options) } catch {
+            throw MachineFailure("could not listen for join requests on \(place): \(error)")
+        }
+        opened()
+        while await !tokens().isEmpty, !Task.isCancelled { await host.time.sleep(until: host.time.now + .seconds(1)) }
+        await server.stop(by: host.time.now + .seconds(5))
+    }
+
+    func answer(_ request: ServerRequest) -> ServerResponse? {
+        limiter.withLock { $0.allows(request.clientAddress, at: host.time.now) } ? nil : .bareStatus(429)
+    }
+
+    func respond(_ request: ServerRequest) async -> ServerResponse {
+        if let status = refusal(of: request, await tokens()) { return .bareStatus(status) }
+        do throws(MachineFailure) {
+            switch request.path {
+            case "/authority": return .text(200, try OwnedFile.read(host.layout.authority))
+            case "/certificate": return .text(200, try await certificate(for: request))
+            default: return .json(200, try await invitation(for: request).json)
+            }
+        } catch { return .text(503, "\(error)") }
+    }
+
+    private func invitation(for request: ServerRequest) async throws(MachineFailure) -> Invitation {
+        let isWitness = request.queryFlags.contains("witness")
+        guard !isWitness || request.queryFlags.contains("csr") else {
+            throw MachineFailure(
+                "witnesses no longer receive the CA key, which this version of \"patroni join\" requires\n"
+                    + "HINT: Upgrade the patroni-swift package on the witness.")
+        }
+        let invitation = try await invite(isWitness, request.clientAddress)
+        log.info("authorized a join request from \(request.clientAddress)")
+        return invitation
+    }
+
+    private func certificate(for request: ServerRequest) async throws(MachineFailure) -> String {
+        let body = try? JSON.parse(request.body)
+        let subject = try CertificateSubject(name: body?["name"]?.string ?? "", address: body?["address"]?.string ?? "")
+        let certificate = try await authority().sign(body?["request"]?.string ?? "", for: subject, replacing: ownExpiry)
+        log.info("signed the certificate \(subject.distinguishedName) for \(request.clientAddress)")
+        return certificate
+    }
+
+    /// A lower bound for new certificates, which keeps them valid if this node's clock is behind.
+    private var ownExpiry: WallTime? {
+        (try? OwnedFile.read(host.layout.memberIdentity)).flatMap { CertificateLife(pem: $0) }?.end
+    }
+
+    /// Requests are concurrent, so each signature has its own scratch directory.
+    private func authority() -> CertificateAuthority {
+        var host = host
+        host.layout.privateScratch =
+            "\(host.layout.joinRuntime)/scratch-\(signatures.add(1, ordering: .relaxed).newValue)"
+        return CertificateAuthority(host: host)
+    }
+
+    /// Checks and counts under one lock, so that concurrent requests get no more attempts than sequential ones.
+    private func refusal(of request: ServerRequest, _ tokens: [JoinToken]) -> Int? {
+        let accepted =
+            switch (request.method, request.path) {
+            case ("GET", "/authority"): tokens.map(\.name)
+            case ("GET", "/invitation"), ("POST", "/certificate"): tokens.map(\.secret)
+            default: [String]()
+            }
+        let presented = request.header("Authorization") ?? ""
+        return limiter.withLock { limiter in
+            guard limiter.allows(request.clientAddress, at: host.time.now) else { return 429 }
+            if accepted.contains(where: { Self.areSame("Bearer \($0)", presented) }) { return nil }
+            limiter.recordFailure(request.clientAddress, at: host.time.now)
+            log.warning("rejected a request from \(request.clientAddress): no valid token")
+            return 403
+        }
+    }
+
+    /// Compares in constant time.
+    private static func areSame(_ one: String, _ other: String) -> Bool {
+        one.utf8.count == other.utf8.count && zip(one.utf8, other.utf8).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
+    }
+
+    private func tokens() async -> [JoinToken] { await offPool { [host] in TokenFile(host: host).valid.map(\.token) } }
+}

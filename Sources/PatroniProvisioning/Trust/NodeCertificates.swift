@@ -1,0 +1,70 @@
+// This node's certificate files: when they have to be renewed, and their replacement.
+
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+struct NodeCertificates: Sendable {
+    /// A certificate is renewed this long before it expires, which leaves months to notice a failure.
+    static let renewalMargin = Duration.seconds(120 * 86400)
+
+    let host: Host
+    let node: MachineRecord
+    private var layout: Layout { host.layout }
+    private var authority: CertificateAuthority { CertificateAuthority(host: host) }
+
+    private var files: [(path: String, user: String)] {
+        [(layout.memberIdentity, layout.postgres)] + (node.runsEtcd ? [(layout.etcdIdentity, layout.etcd)] : [])
+    }
+
+    /// Nil for a file that is missing or unreadable.
+    private var periods: [CertificateLife?] {
+        files.map { file in (try? OwnedFile.read(file.path)).flatMap { CertificateLife(pem: $0) } }
+    }
+
+    /// When the first certificate expires; 1970 if one is missing.
+    var earliestExpiry: WallTime {
+        periods.compactMap { $0?.end ?? WallTime(secondsSince1970: 0) }.min() ?? host.time.wallTime
+    }
+    var latestExpiry: WallTime? { periods.compactMap { $0?.end }.max() }
+
+    /// Whether a certificate is missing, not valid yet or about to expire. A limit that the CA imposes does not count, because a
+    /// renewal cannot change it.
+    func isRenewalDue() throws(MachineFailure) -> Bool {
+        let (limits, now) = (try authority.validity(), host.time.wallTime)
+        return periods.contains { period in
+            guard let period else { return true }
+            return period.start > max(now, limits.start) || period.end < min(now + Self.renewalMargin, limits.end)
+        }
+    }
+
+    /// Replaces all keys and certificates. Requires the CA key.
+    func renew() async throws(MachineFailure) {
+        let (subject, expiry) = (try CertificateSubject(name: node.name, address: node.address), latestExpiry)
+        for (path, user) in files {
+            try OwnedFile.write(
+                path, try await authority.identity(for: subject, replacing: expiry), for: .group(of: user))
+        }
+    }
+
+    /// Installs a certificate that another node has signed, with its key, if it is at least as good as the current ones.
+    func install(_ identity: String) async throws(MachineFailure) {
+        try await host.tools.run(
+            ["openssl", "verify"] + Self.verification(name: node.name, address: node.address, layout), input: identity)
+        guard let new = CertificateLife(pem: identity), new.start <= (try authority.validity().start),
+            new.end >= latestExpiry ?? new.end
+        else {
+            throw MachineFailure(
+                "could not install the new certificate: it is valid for less time than the current one")
+        }
+        for (path, user) in files { try OwnedFile.write(path, identity, for: .group(of: user)) }
+    }
+
+    /// OpenSSL options that accept only the cluster's certificate for this name and address, regardless of the clock.
+    static func verification(name: String, address: String, _ layout: Layout) -> [String] {
+        [
+            "-CAfile", layout.authority, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose", "sslclient",
+            "-verify_hostname", name, "-verify_ip", address,
+        ]
+    }
+}

@@ -1,0 +1,100 @@
+// Certificate renewal for a witness, which has no CA key. The request and the certificate travel through etcd.
+
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+
+/// The witness's side. It signs the request with its current key, so no other client of etcd can obtain its certificate.
+struct WitnessRenewal {
+    /// A renewal does not help if the signer's clock is behind, so it is not repeated immediately.
+    private static let pause = Duration.seconds(3600)
+    private static let timeout = Duration.seconds(60)
+
+    private let certificates: NodeCertificates
+    private var pending: (request: SigningRequest, signed: String, since: Moment)?
+    private var lastRenewal: Moment?
+
+    init(_ certificates: NodeCertificates) { self.certificates = certificates }
+
+    /// Takes the next step, and returns true if it has installed a new certificate. A witness that an earlier version has set up
+    /// holds the CA key. It deletes the key only after a database node has proved that it can sign.
+    mutating func advance(_ keys: MaintenanceKeys) async throws(MachineFailure) -> Bool {
+        let (host, name) = (certificates.host, certificates.node.name)
+        let isDue = try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.pause } ?? true
+        guard isDue || CertificateAuthority(host: host).hasKey else { return false }
+        guard let pending else {
+            let request = try await SigningRequest(host.tools)
+            let signed = try await host.tools.run(
+                [
+                    "openssl", "cms", "-sign", "-binary", "-nodetach", "-outform", "PEM", "-signer",
+                    host.layout.memberIdentity,
+                ],
+                input: request.text)
+            self.pending = (request, signed, host.time.now)
+            try await keys.put(.request, name, signed)
+            return false
+        }
+        if let certificate = try await keys.read(.certificate)[name],
+            let identity = await pending.request.identity(with: certificate, host.tools)
+        {
+            self.pending = nil
+            try await certificates.install(identity)
+            try OwnedFile.remove(host.layout.authorityKey)
+            lastRenewal = host.time.now
+            try await keys.delete(.certificate, name)
+            return true
+        }
+        if try await keys.read(.request)[name] != pending.signed { try await keys.put(.request, name, pending.signed) }
+        guard host.time.now - pending.since < Self.timeout else {
+            // The next attempt makes a new request, in case this one was rejected because of a temporary fault.
+            self.pending = nil
+            throw MachineFailure(
+                "no database node has signed the certificate request of witness \"\(name)\"; check that the database "
+                    + "nodes run patroni-care, in this version or later")
+        }
+        return false
+    }
+}
+
+/// A database node's side. If several nodes sign the same request, each certificate is equally good.
+struct WitnessSigner {
+    private let host: Host
+    /// The last rejected request of each member, which is not examined again.
+    private var rejected: [String: String] = [:]
+
+    init(_ host: Host) { self.host = host }
+
+    /// Signs the requests of current etcd members, and returns their names. A removed node gets no new certificate.
+    mutating func signRequests(_ keys: MaintenanceKeys, _ survey: EtcdSurvey) async throws(MachineFailure) -> [String] {
+        let requests = try await keys.read(.request)
+        var signed: [String] = []
+        for member in survey.members {
+            guard let request = requests[member.name], request != rejected[member.name] else { continue }
+            let verified: (subject: CertificateSubject, request: String, expiry: WallTime?)
+            do throws(MachineFailure) { verified = try await verify(request, from: member) } catch {
+                rejected[member.name] = request
+                throw MachineFailure("rejected the certificate request of \(JSON.string(member.name).text()): \(error)")
+            }
+            let certificate = try await CertificateAuthority(host: host)
+                .sign(verified.request, for: verified.subject, replacing: verified.expiry)
+            try await keys.put(.certificate, member.name, certificate)
+            try await keys.delete(.request, member.name)
+            signed.append(member.name)
+        }
+        return signed
+    }
+
+    private func verify(_ signed: String, from member: EtcdSurvey.Member) async throws(MachineFailure)
+        -> (subject: CertificateSubject, request: String, expiry: WallTime?)
+    {
+        let subject = try CertificateSubject(name: member.name, address: member.address)
+        return try await host.withScratch { [host] scratch throws(MachineFailure) in
+            let request = try await host.tools.run(
+                ["openssl", "cms", "-verify", "-binary", "-inform", "PEM", "-signer", scratch + "/signer"]
+                    + NodeCertificates.verification(name: member.name, address: member.address, host.layout),
+                input: signed)
+            try await host.tools.run(["openssl", "req", "-config", "/dev/null", "-noout", "-verify"], input: request)
+            return (subject, request, CertificateLife(pem: try OwnedFile.read(scratch + "/signer"))?.end)
+        }
+    }
+}

@@ -1,0 +1,187 @@
+// Codable values from our own JSON. Foreign input: whatever it says, this answers with a value or an error.
+
+/// A value whose fields all have defaults. A record that was written before a field existed is read with its default.
+package protocol HasDefaults: Codable {
+    static var blank: Self { get }
+}
+
+extension JSON {
+    /// Decodes the value that this JSON was encoded from.
+    package func decoded<T: Decodable>(_ type: T.Type) throws(RecordError) -> T {
+        do {
+            return try TreeDecoder(json: self, codingPath: []).value(type)
+        } catch let error as DecodingError {
+            throw RecordError(error.shortText)
+        } catch {
+            throw RecordError("\(error)")
+        }
+    }
+}
+
+/// A record that can't be read: what is wrong with it.
+package struct RecordError: Error, Sendable, Hashable, CustomStringConvertible {
+    package var description: String
+    package init(_ description: String) { self.description = description }
+}
+
+extension DecodingError {
+    fileprivate var shortText: String {
+        switch self {
+        case .keyNotFound(let key, let context): "\(Self.place(context.codingPath)) lacks \(key.stringValue)"
+        case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
+            "\(Self.place(context.codingPath)): \(context.debugDescription)"
+        @unknown default: "it can't be understood"
+        }
+    }
+
+    private static func place(_ path: [any CodingKey]) -> String {
+        path.isEmpty ? "the record" : path.map(\.stringValue).joined(separator: ".")
+    }
+}
+
+private struct Step: CodingKey {
+    var stringValue: String
+    var intValue: Int?
+    init(stringValue: String) { self.stringValue = stringValue }
+    init(intValue: Int) {
+        self.intValue = intValue
+        stringValue = String(intValue)
+    }
+}
+
+private struct TreeDecoder: Decoder {
+    let json: JSON
+    let codingPath: [any CodingKey]
+    var userInfo: [CodingUserInfoKey: Any] { [:] }
+
+    func mismatch(_ wanted: String) -> DecodingError {
+        .dataCorrupted(.init(codingPath: codingPath, debugDescription: "expected \(wanted)"))
+    }
+
+    func value<T: Decodable>(_ type: T.Type) throws -> T {
+        if let found = readable(type) { return found }
+        do {
+            return try T(from: self)
+        } catch DecodingError.keyNotFound(let key, let context) {
+            guard let kind = type as? any HasDefaults.Type, let filled = try filled(from: kind) else {
+                throw DecodingError.keyNotFound(key, context)
+            }
+            return try T(from: filled)
+        }
+    }
+
+    /// The same JSON with defaults for the fields it lacks; nil when it lacks none.
+    private func filled(from type: any HasDefaults.Type) throws -> TreeDecoder? {
+        guard var object = json.object, let blank = try JSON(encoding: type.blank).object else { return nil }
+        let missing = blank.pairs.filter { object[$0.key] == nil }
+        for pair in missing { object[pair.key] = pair.value }
+        return missing.isEmpty ? nil : TreeDecoder(json: .object(object), codingPath: codingPath)
+    }
+
+    private func readable<T>(_ type: T.Type) -> T? {
+        if type == JSON.self { return json as? T }
+        if type == JSONObject.self { return json.object as? T }
+        if type == Moment.self { return json.int.map(Moment.init(nanoseconds:)) as? T }
+        if type == Duration.self { return json.int.map { Duration.nanoseconds($0) } as? T }
+        if type == WallTime.self, let time = json.wallTime { return time as? T }
+        return nil
+    }
+
+    func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
+        guard let object = json.object else { throw mismatch("an object") }
+        return KeyedDecodingContainer(KeyedReader<Key>(decoder: self, object: object))
+    }
+
+    func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
+        guard let values = json.array else { throw mismatch("a list") }
+        return ListReader(decoder: self, values: values)
+    }
+
+    func singleValueContainer() -> any SingleValueDecodingContainer { self }
+}
+
+/// Booleans, texts and numbers end up here, wherever they stand: they decode themselves from a single value.
+extension TreeDecoder: SingleValueDecodingContainer {
+    func decodeNil() -> Bool { json.isNull }
+    func decode(_ type: Bool.Type) throws -> Bool {
+        guard let value = json.bool else { throw mismatch("true or false") }
+        return value
+    }
+    func decode(_ type: String.Type) throws -> String {
+        guard let value = json.string else { throw mismatch("a text") }
+        return value
+    }
+    func decode(_ type: Double.Type) throws -> Double {
+        switch json {
+        case .double(let value): return value
+        case .int(let value): return Double(value)
+        default: throw mismatch("a number")
+        }
+    }
+    func decode(_ type: Float.Type) throws -> Float { Float(try decode(Double.self)) }
+    func decode<Number: FixedWidthInteger & Decodable>(_ type: Number.Type) throws -> Number {
+        // A number that doesn't fit into 64 bits with a sign was written as text.
+        guard let number = json.int.flatMap(Number.init(exactly:)) ?? json.string.flatMap({ Number($0) }) else {
+            throw mismatch("a whole number")
+        }
+        return number
+    }
+    func decode<T: Decodable>(_ type: T.Type) throws -> T { try value(type) }
+}
+
+private struct KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
+    let decoder: TreeDecoder
+    let object: JSONObject
+    var codingPath: [any CodingKey] { decoder.codingPath }
+    var allKeys: [Key] { object.keys.compactMap(Key.init(stringValue:)) }
+
+    func contains(_ key: Key) -> Bool { object[key.stringValue] != nil }
+
+    private func at(_ key: Key) throws -> TreeDecoder {
+        guard let json = object[key.stringValue] else {
+            throw DecodingError.keyNotFound(key, .init(codingPath: codingPath, debugDescription: "missing"))
+        }
+        return TreeDecoder(json: json, codingPath: codingPath + [key])
+    }
+
+    func decodeNil(forKey key: Key) throws -> Bool { try at(key).decodeNil() }
+    func decode<T: Decodable>(_ type: T.Type, forKey key: Key) throws -> T { try at(key).value(type) }
+
+    func nestedContainer<Nested: CodingKey>(
+        keyedBy type: Nested.Type, forKey key: Key
+    ) throws -> KeyedDecodingContainer<Nested> { try at(key).container(keyedBy: type) }
+    func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer {
+        try at(key).unkeyedContainer()
+    }
+    func superDecoder() -> any Decoder { TreeDecoder(json: object["super"] ?? .null, codingPath: codingPath) }
+    func superDecoder(forKey key: Key) throws -> any Decoder { try at(key) }
+}
+
+private struct ListReader: UnkeyedDecodingContainer {
+    let decoder: TreeDecoder
+    let values: [JSON]
+    var currentIndex = 0
+
+    var codingPath: [any CodingKey] { decoder.codingPath }
+    var count: Int? { values.count }
+    var isAtEnd: Bool { currentIndex >= values.count }
+
+    private mutating func next() throws -> TreeDecoder {
+        guard !isAtEnd else { throw decoder.mismatch("a longer list") }
+        defer { currentIndex += 1 }
+        return TreeDecoder(json: values[currentIndex], codingPath: codingPath + [Step(intValue: currentIndex)])
+    }
+
+    mutating func decodeNil() throws -> Bool {
+        guard !isAtEnd, values[currentIndex].isNull else { return false }
+        currentIndex += 1
+        return true
+    }
+    mutating func decode<T: Decodable>(_ type: T.Type) throws -> T { try next().value(type) }
+
+    mutating func nestedContainer<Nested: CodingKey>(
+        keyedBy type: Nested.Type
+    ) throws -> KeyedDecodingContainer<Nested> { try next().container(keyedBy: type) }
+    mutating func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer { try next().unkeyedContainer() }
+    mutating func superDecoder() throws -> any Decoder { try next() }
+}

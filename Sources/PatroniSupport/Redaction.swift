@@ -1,0 +1,85 @@
+// Nothing secret gets into a record: not from the store, not from an address, not from an error's text.
+
+/// Takes secrets out of what is about to be written down. Doing it twice changes nothing, and no rule reads what is removed,
+/// so a record gives the same decisions as the original.
+package enum Redaction {
+    static let mark = "***"
+
+    /// Every text of a tree without passwords, and no value of a field whose name promises a secret.
+    package static func tree(_ json: JSON) -> JSON {
+        switch json {
+        case .string(let text): .string(self.text(text))
+        case .array(let values): .array(values.map(tree))
+        case .object(let object):
+            .object(
+                JSONObject(
+                    object.pairs.map { key, value in
+                        (key, isSecret(key) && !value.isNull ? .string(mark) : tree(value))
+                    }))
+        case .null, .bool, .int, .double: json
+        }
+    }
+
+    private static let secretWords = ["password", "passwd", "passphrase", "secret", "conninfo", "authorization"]
+
+    private static func isSecret(_ key: String) -> Bool {
+        let key = key.lowercased()
+        return secretWords.contains { key.contains($0) } || key.hasSuffix("command")
+    }
+
+    /// `scheme://user:word@host` without user and word, `password=word` without the word.
+    package static func text(_ text: String) -> String {
+        let isHarmless = !text.utf8.contains { $0 == UInt8(ascii: "=") || $0 == UInt8(ascii: "@") }
+        return isHarmless ? text : withoutWords(withoutUsers(text))
+    }
+
+    private typealias Scalars = Substring.UnicodeScalarView
+
+    private static func withoutUsers(_ text: String) -> String {
+        var out = String.UnicodeScalarView()
+        var rest = text.unicodeScalars[...]
+        while let mark = rest.firstRange(of: "://".unicodeScalars) {
+            out += rest[..<mark.upperBound]
+            rest = rest[mark.upperBound...]
+            let authority = rest.prefix { !" /?#'\"".unicodeScalars.contains($0) }
+            // A password may hold an unescaped slash: everything before the last @ of the word is removed.
+            let word = rest.prefix { !" '\"".unicodeScalars.contains($0) }
+            if let at = authority.lastIndex(of: "@") ?? word.lastIndex(of: "@") {
+                rest = rest[word.index(after: at)...]
+            }
+        }
+        return String(out + rest)
+    }
+
+    private static func withoutWords(_ text: String) -> String {
+        var out = String.UnicodeScalarView()
+        var rest = text.unicodeScalars[...]
+        while let equals = rest.firstIndex(of: "=") {
+            let before = rest[..<equals].reversed().drop { $0 == " " }
+            let reversed = before.prefix { $0.properties.isAlphabetic || ("0"..."9").contains($0) || $0 == "_" }
+            let name = String(String.UnicodeScalarView(reversed.reversed())).lowercased()
+            out += rest[...equals]
+            rest = rest[rest.index(after: equals)...]
+            guard secretWords.contains(where: { name.contains($0) }) || name == "passfile" else { continue }
+            rest = rest.drop { $0 == " " }
+            skipValue(&rest, isInURL: ["?", "&"].contains(before.dropFirst(reversed.count).first ?? " "))
+            out += mark.unicodeScalars
+        }
+        return String(out + rest)
+    }
+
+    /// Removes a leading value with libpq's quotes and backslash escapes. A quote that ends the word belongs to the
+    /// surrounding text.
+    private static func skipValue(_ rest: inout Scalars, isInURL: Bool) {
+        let quote = rest.first == "'" || rest.first == "\"" ? rest.popFirst() : nil
+        while let scalar = rest.first {
+            if quote == nil {
+                let closesText =
+                    (scalar == "'" || scalar == "\"") && rest.dropFirst().first?.properties.isWhitespace != false
+                if scalar.properties.isWhitespace || closesText || isInURL && scalar == "&" { return }
+            }
+            rest = rest.dropFirst(scalar == "\\" ? 2 : 1)
+            if scalar == quote { return }
+        }
+    }
+}

@@ -1,0 +1,119 @@
+// Turns a tail of WAL into the events that describe its committed transactions, in commit order.
+
+import PatroniClusterModel
+import PatroniSupport
+import PatroniWAL
+
+/// Must receive consecutive records. A transaction is exact only if all its records were seen, each is on the allow-list of
+/// ``RecordKind`` and could be written as SQL, and it does not depend on an earlier transaction that is inexact.
+package struct ChangeDecoder {
+    private let catalog: KeptCatalog
+    private let format: WALFormat
+    private let fork: LSN
+    private let emit: (LossEvent) -> Void
+    private var recorder: ChangeRecorder
+    private var horizon = TransactionHorizon()
+    private var ledger = ReplayLedger()
+    /// Transactions that were prepared after the fork and have not ended.
+    private var prepared: Set<UInt32> = []
+    private var changedDatabases: Set<UInt32> = []
+    private var lastCommit = WallTime(microseconds: 0)
+    /// Why no further transaction is exact.
+    private var defect: String?
+
+    package init(
+        _ catalog: KeptCatalog, _ format: WALFormat, fork: LSN, storage: any SpoolStorage,
+        emit: @escaping (LossEvent) -> Void
+    ) {
+        (self.catalog, self.format, self.fork, self.emit) = (catalog, format, fork, emit)
+        recorder = ChangeRecorder(catalog, format, fork: fork, storage: storage)
+        if let xid = catalog.forkXID {
+            emit(.setup(ReplaySession.setup(forkXID: xid)))
+        } else {
+            defect = "could not verify that the table definitions are the same as at the fork"
+        }
+    }
+
+    /// Reports WAL that is missing or not understood. All transactions that commit after it are inexact.
+    package mutating func reportDefect(_ reason: String) {
+        emit(.gap(reason))
+        defect = defect ?? reason
+    }
+
+    package mutating func take(_ record: WALRecord) throws(SpoolError) {
+        horizon.observe(record, format, fork: fork)
+        let kind = RecordKind(record, format)
+        if kind == .transactionEnd, let end = TransactionEnd(record, format) {
+            return try finish(end, isLost: record.start >= fork)
+        }
+        let isUnderstood = try recorder.record(record, kind: kind) && kind != .transactionEnd
+        if !isUnderstood, defect == nil { reportDefect("the WAL record at \(record.start) is not supported") }
+    }
+
+    /// Call this after the last record.
+    package mutating func finish() {
+        for database in catalog.databases {
+            let statements = recorder.takeSequences(in: database.oid)
+            if !statements.isEmpty {
+                var transaction = LostTransaction(number: 0, at: lastCommit)
+                (transaction.database, transaction.reasons) = (database.name, defect.map { [$0] } ?? [])
+                for event in [.begin(transaction)] + statements.map(LossEvent.statement) + [.commit] { emit(event) }
+            }
+            guard changedDatabases.contains(database.oid), let table = database.unloggedTable else { continue }
+            emit(.gap("database \"\(database.name)\" has unlogged tables, such as \(table), which are not in the WAL"))
+        }
+        for xid in prepared.sorted() {
+            emit(.gap("transaction \(xid) was prepared but not committed, and the cluster does not have it"))
+        }
+    }
+
+    private mutating func finish(_ end: TransactionEnd, isLost: Bool) throws(SpoolError) {
+        if end.kind == .prepared {
+            if isLost { prepared.insert(end.transaction) }
+            return
+        }
+        for xid in [end.transaction] + end.parts { recorder.end(xid) }
+        let wasPreparedBeforeFork = prepared.remove(end.transaction) == nil && end.wasPrepared
+        guard end.kind == .committed, isLost else { return }
+        let emit = emit
+        var summary = TransactionSummary()
+        try recorder.spool.scan(end, readsText: false, progress: { emit(.progress) }) { entry, _ in summary.add(entry) }
+        let isPartial = !horizon.covers(end.transaction)
+        if summary.isEmpty, !isPartial { return }
+
+        var transaction = LostTransaction(number: end.transaction, at: end.time)
+        let database = catalog.databases.first { $0.oid == summary.database }
+        transaction.database = database?.name ?? ""
+        transaction.reasons = reasons(summary)
+        if isPartial { transaction.reasons.append("it might have begun before the first kept WAL record") }
+        if wasPreparedBeforeFork {
+            transaction.reasons.append("it was prepared before the fork, so it requires COMMIT PREPARED on the leader")
+        }
+        if !transaction.isExact { ledger.skip(summary, xid: end.transaction, isPartial: isPartial, recorder.map) }
+        if transaction.isExact {
+            let tables = summary.relations.sorted().compactMap { recorder.map.writer($0, in: summary.database) }
+            transaction.checks = [ReplaySession.beginTransaction] + tables.map(\.definitionCheck)
+        }
+        lastCommit = end.time
+        changedDatabases.insert(summary.database)
+
+        emit(.begin(transaction))
+        if transaction.isExact {
+            for statement in recorder.takeSequences(in: summary.database) { emit(.statement(statement)) }
+        }
+        try recorder.spool.scan(end, readsText: true, progress: { emit(.progress) }) { _, text in
+            if !text.isEmpty { emit(.statement(String(decoding: text, as: UTF8.self))) }
+        }
+        emit(.commit)
+    }
+
+    private func reasons(_ summary: TransactionSummary) -> [String] {
+        var reasons = summary.problems.map { problem in
+            problem.kind.message(table: recorder.map.writer(problem.relation, in: summary.database)?.name ?? "a table")
+        }
+        if let xid = ledger.dependency(of: summary, recorder.map) {
+            reasons.append("it might depend on transaction \(xid), which is not exact")
+        }
+        return reasons + (defect.map { [$0] } ?? [])
+    }
+}

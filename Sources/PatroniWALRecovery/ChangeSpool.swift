@@ -1,0 +1,118 @@
+// Stores the decoded changes of all transactions in WAL order, until their commit records arrive.
+
+import PatroniWAL
+
+/// Temporary storage that only grows.
+package protocol SpoolStorage {
+    func append(_ bytes: [UInt8]) throws(SpoolError)
+    /// Returns exactly `count` bytes.
+    func read(from offset: Int, count: Int) throws(SpoolError) -> [UInt8]
+}
+
+package struct SpoolError: Error, CustomStringConvertible {
+    package var description: String
+    package init(_ description: String) { self.description = description }
+}
+
+/// What a change affects. Its text is stored after it.
+struct SpoolEntry {
+    enum Effect: UInt8 {
+        /// Changes rows of the relation, or of nothing that later transactions depend on if `relation` is zero.
+        case rows
+        /// Changes the definition of the relation, or another catalog object if `relation` is zero.
+        case definition
+        /// Can change anything in the database.
+        case unknown
+    }
+
+    var database: UInt32
+    var relation: UInt32 = 0
+    var effect = Effect.rows
+    var problem: Inexactness?
+}
+
+/// Memory use is independent of the number and size of transactions: nothing is recorded per transaction, and the entries
+/// of a transaction are found by scanning forward from the point at which its ID could first appear.
+struct ChangeSpool {
+    private static let headerSize = 18
+    private static let bufferLimit = 4 << 20
+    private static let windowSize = 256 << 10
+    private static let markLimit = 1 << 16
+
+    private let storage: any SpoolStorage
+    private var storedSize = 0
+    /// The entries after `storedSize`.
+    private var buffer: [UInt8] = []
+    private var window: (start: Int, bytes: [UInt8]) = (0, [])
+    /// No entry before `offset` has an ID above `highestXID`. Removing a mark only makes scans longer.
+    private var marks: [(highestXID: UInt32, offset: Int)] = []
+    private var highestXID: UInt32?
+
+    init(_ storage: any SpoolStorage) { self.storage = storage }
+
+    private var size: Int { storedSize + buffer.count }
+
+    mutating func append(_ entry: SpoolEntry, text: String = "", by xid: UInt32) throws(SpoolError) {
+        if highestXID.map({ RunningTransactions.isBefore($0, xid) }) ?? true {
+            if let highestXID { marks.append((highestXID, size)) }
+            if marks.count > Self.markLimit { marks = stride(from: 0, to: marks.count, by: 2).map { marks[$0] } }
+            highestXID = xid
+        }
+        for word in [xid, UInt32(text.utf8.count), entry.database, entry.relation] {
+            withUnsafeBytes(of: word.littleEndian) { buffer += $0 }
+        }
+        buffer += [entry.effect.rawValue, entry.problem?.rawValue ?? 0]
+        buffer += text.utf8
+        guard buffer.count > Self.bufferLimit else { return }
+        try storage.append(buffer)
+        (storedSize, buffer) = (size, [])
+    }
+
+    /// Visits the entries of a transaction and its committed subtransactions in WAL order.
+    ///
+    /// - Parameter progress: Called regularly during a long scan.
+    mutating func scan(
+        _ end: TransactionEnd, readsText: Bool, progress: () -> Void, _ visit: (SpoolEntry, [UInt8]) -> Void
+    ) throws(SpoolError) {
+        let top = end.transaction
+        guard let highestXID, !RunningTransactions.isBefore(highestXID, top) else { return }
+        let members = ([0] + end.parts.map { $0 &- top }).sorted()
+        let next = Self.firstIndex(marks.count) { !RunningTransactions.isBefore(marks[$0].highestXID, top) }
+        var offset = next == 0 ? 0 : marks[next - 1].offset
+        var count = 0
+        while offset < size {
+            var header = ByteCursor(try read(from: offset, count: Self.headerSize))
+            let (distance, length) = (header.next(UInt32.self) &- top, Int(header.next(UInt32.self)))
+            offset += Self.headerSize + length
+            count += 1
+            if count % 4096 == 0 { progress() }
+            let index = Self.firstIndex(members.count) { members[$0] >= distance }
+            guard index < members.count, members[index] == distance else { continue }
+            let entry = SpoolEntry(
+                database: header.next(UInt32.self), relation: header.next(UInt32.self),
+                effect: SpoolEntry.Effect(rawValue: header.next(UInt8.self)) ?? .unknown,
+                problem: Inexactness(rawValue: header.next(UInt8.self)))
+            visit(entry, readsText ? try read(from: offset - length, count: length) : [])
+        }
+    }
+
+    /// An entry is either entirely in the storage or entirely in the buffer.
+    private mutating func read(from offset: Int, count: Int) throws(SpoolError) -> [UInt8] {
+        if offset >= storedSize { return Array(buffer[offset - storedSize..<offset - storedSize + count]) }
+        if count > Self.windowSize { return try storage.read(from: offset, count: count) }
+        if offset < window.start || offset + count > window.start + window.bytes.count {
+            window = (offset, try storage.read(from: offset, count: min(Self.windowSize, storedSize - offset)))
+        }
+        return Array(window.bytes[offset - window.start..<offset - window.start + count])
+    }
+
+    /// Binary search for the first index at which a monotonic predicate holds, or `count`.
+    private static func firstIndex(_ count: Int, where predicate: (Int) -> Bool) -> Int {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            if predicate(middle) { high = middle } else { low = middle + 1 }
+        }
+        return low
+    }
+}

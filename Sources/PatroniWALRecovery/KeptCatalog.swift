@@ -1,0 +1,156 @@
+// The part of the system catalogs that is needed to decode a tail of WAL. It is stored with the kept WAL.
+
+/// Names of relations, columns and types are quoted by PostgreSQL.
+package struct KeptCatalog: Sendable, Hashable, Codable {
+    package struct Database: Sendable, Hashable, Codable {
+        package var oid: UInt32
+        package var name: String
+        package var encoding: String
+        /// In a single-byte encoding, the characters of the bytes from 128 on. Empty for a byte without a character.
+        package var characters: [String]?
+        /// The file of `pg_class` that ``Relation/block`` and ``Relation/offset`` refer to.
+        package var classFile: UInt32 = 0
+        /// One of the unlogged tables, if there are any.
+        package var unloggedTable: String?
+        package var relations: [Relation] = []
+        package var types: [DataType] = []
+
+        package init(oid: UInt32, name: String, encoding: String) {
+            (self.oid, self.name, self.encoding) = (oid, name, encoding)
+        }
+    }
+
+    package struct Relation: Sendable, Hashable, Codable {
+        package var oid: UInt32
+        package var name: String
+        /// `pg_class.relkind`.
+        package var kind = "r"
+        package var tablespace: UInt32
+        package var file: UInt32
+        /// The position of the relation's row in `pg_class`.
+        package var block: UInt32 = 0
+        package var offset = 0
+        /// No catalog row that describes the relation was written after the fork.
+        package var isUnchanged = false
+        package var isHeap = true
+        /// The root of the partition tree, or the relation itself.
+        package var root: UInt32
+        /// The roots of the tables that a foreign key connects with this one, in either direction.
+        package var linkedRoots: [UInt32] = []
+        /// A foreign key refers to the table or to its partition tree.
+        package var isReferenced = false
+        package var hasChildren = false
+        /// A trigger or rule fires even if `session_replication_role` is `replica`.
+        package var firesOnReplica = false
+        /// The key columns are those of the replica identity index.
+        package var keyIsIdentity = false
+        /// A sequence with a negative increment.
+        package var isDescending = false
+        package var columns: [Column] = []
+
+        package init(oid: UInt32, name: String, tablespace: UInt32, file: UInt32) {
+            (self.oid, self.root, self.name, self.tablespace, self.file) = (oid, oid, name, tablespace, file)
+        }
+
+        /// initdb assigns the OIDs below `FirstNormalObjectId`.
+        var isCatalog: Bool { oid < 16384 }
+    }
+
+    package struct Column: Sendable, Hashable, Codable {
+        package var name: String
+        package var type: UInt32
+        /// In bytes; -1 for variable length.
+        package var length: Int
+        package var alignment: Int
+        package var isDropped = false
+        package var isGenerated = false
+        package var isIdentityAlways = false
+        /// Part of the replica identity index or, without one, of a primary key that is not deferrable.
+        package var isKey = false
+        /// The value in rows that are older than the column, as text.
+        package var missingValue: String?
+
+        package init(name: String, type: UInt32, length: Int, alignment: Int) {
+            (self.name, self.type, self.length, self.alignment) = (name, type, length, alignment)
+        }
+    }
+
+    package struct DataType: Sendable, Hashable, Codable {
+        package enum Kind: String, Sendable, Codable {
+            /// `text` covers every type with the output function of `text`, such as `citext`.
+            case base, text, domain, enumeration, array, range, multirange
+        }
+
+        package struct Label: Sendable, Hashable, Codable {
+            package var oid: UInt32
+            package var text: String
+
+            package init(oid: UInt32, text: String) { (self.oid, self.text) = (oid, text) }
+        }
+
+        package var oid: UInt32
+        package var name: String
+        package var kind = Kind.base
+        package var length: Int
+        package var alignment: Int
+        /// The base type of a domain, the element type of an array, or the subtype of a range or multirange.
+        package var inner: UInt32 = 0
+        /// The type of arrays of this type, or zero.
+        package var array: UInt32 = 0
+        package var labels: [Label] = []
+        /// An enum label was added or renamed after the fork.
+        package var hasNewLabels: Bool?
+
+        package init(oid: UInt32, name: String, length: Int, alignment: Int) {
+            (self.oid, self.name, self.length, self.alignment) = (oid, name, length, alignment)
+        }
+    }
+
+    /// The new primary assigned only this transaction ID and later ones. Nil if it is unknown.
+    package var forkXID: UInt32?
+    package var databases: [Database] = []
+
+    package init() {}
+}
+
+extension KeptCatalog.Database {
+    /// The type with its domains resolved. Nil if the catalog lacks it.
+    package func valueType(_ oid: UInt32, depth: Int = 0) -> ValueType? {
+        guard depth < 32, let type = types.first(where: { $0.oid == oid }) else { return nil }
+        let inner = valueType(type.inner, depth: depth + 1)
+        let layout: ValueType.Layout? =
+            switch type.kind {
+            case .base, .domain: .base
+            case .text: .text
+            case .enumeration: .enumeration(Dictionary(type.labels.map { ($0.oid, $0.text) }) { first, _ in first })
+            case .array: inner.map { .array($0) }
+            case .range: inner.map { .range($0) }
+            case .multirange: inner.map { .multirange($0) }
+            }
+        return type.kind == .domain ? inner : layout.map { ValueType(definition: type, layout: $0) }
+    }
+}
+
+/// A type that is not a domain.
+package struct ValueType: Sendable {
+    indirect enum Layout: Sendable {
+        case base, text
+        case enumeration([UInt32: String])
+        case array(ValueType), range(ValueType), multirange(ValueType)
+    }
+
+    package var definition: KeptCatalog.DataType
+    var layout: Layout
+
+    var name: String { ReplayText.identifier(definition.name) }
+    /// The enum that the values consist of, if there is one.
+    var enumeration: KeptCatalog.DataType? {
+        switch layout {
+        case .base, .text: nil
+        case .enumeration: definition
+        case .array(let inner), .range(let inner), .multirange(let inner): inner.enumeration
+        }
+    }
+
+    var isBuiltIn: Bool { definition.oid < 10000 }
+}

@@ -1,0 +1,65 @@
+// The allow-list of WAL records. A record that is not listed here makes its transaction inexact.
+
+import PatroniWAL
+
+enum RecordKind {
+    /// Changes no table contents: index maintenance, locks, vacuum, checkpoints and similar.
+    case irrelevant
+    /// Inserts, updates or deletes rows.
+    case rows
+    /// The row of the preceding `INSERT … ON CONFLICT` stays.
+    case confirmInsert
+    case transactionEnd
+    case createFile
+    case truncateFile
+    /// Writes whole pages without describing their rows.
+    case pageImages
+    case sequence
+    /// Written by an extension, usually for an index.
+    case generic
+    /// A transactional message for logical decoding.
+    case logicalMessage
+    /// Changes the file of a system catalog.
+    case relationMap
+    /// Creates or drops a database or a tablespace.
+    case directory
+    case unknown
+
+    init(_ record: WALRecord, _ format: WALFormat) {
+        typealias Manager = WALRecord.Manager
+        switch (record.manager, record.info & 0xF0) {
+        case (Manager.log, 0xB0): self = .pageImages
+        case (Manager.log, _): self = .irrelevant
+        case (Manager.transaction, let info):
+            // 0x50 assigns subtransactions, and 0x60 invalidates caches.
+            self = info & 0x70 <= 0x40 ? .transactionEnd : info & 0x70 == 0x70 ? .unknown : .irrelevant
+        case (Manager.storage, 0x10): self = .createFile
+        case (Manager.storage, 0x20): self = .truncateFile
+        case (4, _), (5, _): self = .directory
+        case (Manager.relationMap, _): self = .relationMap
+        case (Manager.heap2, let info): self = info & 0x70 == 0x50 ? .rows : .irrelevant
+        case (Manager.heap, let info):
+            switch info & 0x70 {
+            case 0x00, 0x10, 0x20, 0x40: self = .rows
+            case 0x50: self = .confirmInsert
+            // Row locks, in-place updates of statistics, and the TRUNCATE record, which repeats what other records show.
+            default: self = .irrelevant
+            }
+        case (Manager.sequence, 0x00): self = .sequence
+        case (Manager.generic, _): self = .generic
+        case (Manager.logicalMessage, _):
+            self = Self.isApplicationMessage(record, format) ? .logicalMessage : .irrelevant
+        // CLOG, MultiXact, Standby, the built-in index methods, CommitTs and ReplicationOrigin.
+        case (3, _), (6, _), (Manager.standby, _), (11...14, _), (16...19, _): self = .irrelevant
+        default: self = .unknown
+        }
+    }
+
+    /// False for a message outside a transaction, and for the empty message with which the agent tests writes.
+    private static func isApplicationMessage(_ record: WALRecord, _ format: WALFormat) -> Bool {
+        guard let main = record.parts(format)?.main, main.count >= 24 else { return true }
+        let message = record.bytes[main]
+        let isProbe = message.dropFirst(24).elementsEqual("patroni\0".utf8)
+        return message[main.lowerBound + 4] != 0 && !isProbe
+    }
+}

@@ -1,0 +1,38 @@
+// Escaping for the output of `patronictl lost`, which a terminal displays and psql executes.
+
+import PatroniSupport
+
+/// Every result is a single line without control characters.
+package enum ReplayText {
+    /// Rewrites the quoted parts of a name that PostgreSQL has quoted as `U&"…"` if they contain control characters.
+    package static func identifier(_ quoted: String) -> String {
+        guard quoted.unicodeScalars.contains(where: \.needsEscape) else { return quoted }
+        var result = ""
+        var isInQuotes = false
+        var previous: Unicode.Scalar?
+        for scalar in quoted.unicodeScalars {
+            if scalar == "\"" {
+                // The second quote of a doubled quote continues the same identifier.
+                if !isInQuotes, previous != "\"" { result += "U&" }
+                isInQuotes.toggle()
+            }
+            if scalar == "\\" || scalar.needsEscape {
+                result += "\\" + hexCode(scalar)
+            } else {
+                result.unicodeScalars.append(scalar)
+            }
+            previous = scalar
+        }
+        return result
+    }
+
+    /// The psql command that connects to a database. psql interprets quotes, `=` and URI prefixes in a name, so any name
+    /// that is not plain is passed in a URI.
+    package static func connectCommand(_ database: String) -> String {
+        let escaped = database.urlEscaped(keepingSlashes: false)
+        if escaped == database, !database.isEmpty, !database.hasPrefix("-") { return "\\connect \"\(database)\"" }
+        return "\\connect -reuse-previous=on 'postgresql:///?dbname=\(escaped)'"
+    }
+
+    private static func hexCode(_ scalar: Unicode.Scalar) -> String { scalar.value.padded(4, radix: 16) }
+}

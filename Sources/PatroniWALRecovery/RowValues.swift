@@ -1,0 +1,118 @@
+// Splits a heap tuple into the values of its columns.
+
+import PatroniWAL
+
+enum RowValue: Sendable, Hashable {
+    /// The row is older than the column.
+    case absent
+    case null
+    /// Decompressed, and without a varlena header.
+    case bytes([UInt8])
+    case external(ToastPointer)
+    /// Malformed, or larger than ``sizeLimit``.
+    case unreadable
+
+    /// The limit for the values of one row, which bounds the memory of the decoder.
+    static let sizeLimit = 8 << 20
+}
+
+/// A reference to a value in a TOAST table.
+struct ToastPointer: Sendable, Hashable {
+    var valueID: UInt32
+    var size: Int
+    var storedSize: Int
+    /// 0 is pglz, and 1 is LZ4.
+    var method: UInt32
+
+    /// Returns nil if the concatenated chunks are not the complete value.
+    func value(_ chunks: [UInt8]) -> [UInt8]? {
+        guard chunks.count == storedSize else { return nil }
+        return storedSize < size ? Self.decompress(chunks.dropFirst(4), size: size, method: method) : chunks
+    }
+
+    static func decompress(_ bytes: ArraySlice<UInt8>, size: Int, method: UInt32) -> [UInt8]? {
+        guard size <= RowValue.sizeLimit, method <= 1 else { return nil }
+        return method == 1 ? Decompression.lz4(bytes, size: size) : Decompression.pglz(bytes, size: size)
+    }
+}
+
+extension HeapTuple {
+    /// One value for each column.
+    func values(_ columns: [KeptCatalog.Column], _ format: WALFormat) -> [RowValue] {
+        var cursor = DatumCursor(body, origin: columnsStart, hasCompressionMethod: format.version >= 14)
+        return columns.indices.map { index in
+            if index >= columnCount { return .absent }
+            if isNull(index) { return .null }
+            return cursor.next(length: columns[index].length, alignment: columns[index].alignment)
+        }
+    }
+
+    private func isNull(_ index: Int) -> Bool {
+        mask & 0x0001 != 0 && index / 8 < body.count && body[index / 8] >> UInt8(index % 8) & 1 == 0
+    }
+}
+
+/// Reads consecutive aligned values, as tuples, arrays and ranges store them.
+struct DatumCursor {
+    private let bytes: [UInt8]
+    /// The index that alignment is relative to. It is -4 for the contents of a varlena value.
+    private let origin: Int
+    private let hasCompressionMethod: Bool
+    private var position: Int
+    private var budget = RowValue.sizeLimit
+    private var hasFailed = false
+
+    init(_ bytes: [UInt8], origin: Int, position: Int? = nil, hasCompressionMethod: Bool = true) {
+        (self.bytes, self.origin, self.hasCompressionMethod) = (bytes, origin, hasCompressionMethod)
+        self.position = position ?? origin
+    }
+
+    mutating func align(_ alignment: Int) {
+        guard (1...8).contains(alignment) else { return hasFailed = true }
+        position = origin + (position - origin + alignment - 1) / alignment * alignment
+    }
+
+    mutating func next(length: Int, alignment: Int) -> RowValue {
+        // A value with a one-byte header is not aligned. Padding consists of zeros.
+        if length != -1 || !bytes.indices.contains(position) || bytes[position] == 0 { align(alignment) }
+        guard !hasFailed, bytes.indices.contains(position), length > 0 || length == -1 else { return fail() }
+        return length > 0 ? take(length, header: 0) : varlena()
+    }
+
+    private mutating func fail() -> RowValue {
+        hasFailed = true
+        return .unreadable
+    }
+
+    private mutating func take(_ count: Int, header: Int) -> RowValue {
+        guard count >= header, count <= bytes.count - position else { return fail() }
+        defer { position += count }
+        return .bytes(Array(bytes[position + header..<position + count]))
+    }
+
+    private mutating func varlena() -> RowValue {
+        var header = ByteCursor(bytes, position..<bytes.count)
+        let first = bytes[position]
+        if first == 0x01 {
+            // The tag of a pointer to a TOAST table equals the size of the pointer.
+            guard header.next(UInt16.self) >> 8 == 18, case .bytes = take(18, header: 18) else { return fail() }
+            let size = Int(header.next(UInt32.self)) - 4
+            let (stored, method) = sizeAndMethod(header.next(UInt32.self))
+            let pointer = ToastPointer(
+                valueID: header.next(UInt32.self), size: size, storedSize: stored, method: method)
+            return .external(pointer)
+        }
+        if first & 1 == 1 { return take(Int(first >> 1), header: 1) }
+        let word = header.next(UInt32.self)
+        if word & 3 == 0 { return take(Int(word >> 2), header: 4) }
+        guard case .bytes(let compressed) = take(Int(word >> 2), header: 8) else { return .unreadable }
+        let (size, method) = sizeAndMethod(header.next(UInt32.self))
+        guard size <= budget else { return .unreadable }
+        budget -= size
+        return ToastPointer.decompress(compressed[...], size: size, method: method).map(RowValue.bytes) ?? .unreadable
+    }
+
+    private func sizeAndMethod(_ word: UInt32) -> (size: Int, method: UInt32) {
+        (Int(word & 0x3FFF_FFFF), hasCompressionMethod ? word >> 30 : 0)
+    }
+}

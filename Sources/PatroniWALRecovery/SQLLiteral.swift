@@ -1,0 +1,106 @@
+// Writes stored values as SQL expressions.
+
+import PatroniSupport
+import PatroniWAL
+
+/// Common types become ordinary literals. A value of any other type is passed to PostgreSQL in its stored form, so no
+/// decoder is needed for it.
+struct SQLLiteral {
+    private let isUTF8: Bool
+    private let characters: [String]
+
+    init(_ database: KeptCatalog.Database) {
+        isUTF8 = database.encoding == "UTF8"
+        characters = database.characters?.count == 128 ? database.characters ?? [] : []
+    }
+
+    /// Returns nil if the value cannot be expressed.
+    func expression(_ bytes: [UInt8], _ type: ValueType) -> String? {
+        if case .enumeration(let labels) = type.layout {
+            var cursor = ByteCursor(bytes)
+            return labels[cursor.next(UInt32.self)].map(Self.quote)
+        }
+        guard let text = ValueText(encodesLabels: isUTF8).text(bytes, type) else { return Self.stored(bytes, type) }
+        switch type.definition.oid {
+        case 16, 20, 21, 23: return String(decoding: text, as: UTF8.self)
+        case 1700 where text.last ?? 0 <= UInt8(ascii: "9"): return String(decoding: text, as: UTF8.self)
+        default: return quote(encoded: text)
+        }
+    }
+
+    /// A string literal for text in the database encoding. PostgreSQL interprets the bytes that are written as escapes.
+    func quote(encoded bytes: [UInt8]) -> String {
+        if Self.isPlain(bytes) { return "'" + String(decoding: bytes, as: UTF8.self) + "'" }
+        if isUTF8, let text = String(validating: bytes, as: UTF8.self) { return Self.quote(text) }
+        var body = Body()
+        for byte in bytes {
+            if byte < 0x80 {
+                body.append(Unicode.Scalar(byte))
+            } else if !characters.isEmpty, let scalar = characters[Int(byte) - 128].unicodeScalars.first {
+                body.append(scalar)
+            } else {
+                body.escape("x" + byte.padded(2, radix: 16))
+            }
+        }
+        return body.literal
+    }
+
+    static func quote(_ text: String) -> String {
+        var body = Body()
+        for scalar in text.unicodeScalars { body.append(scalar) }
+        return body.literal
+    }
+
+    private static func isPlain(_ bytes: [UInt8]) -> Bool {
+        var index = 0
+        while index < bytes.count {
+            let byte = bytes[index]
+            if byte < 0x20 || byte > 0x7E || byte == 0x27 || byte == 0x5C { return false }
+            index += 1
+        }
+        return true
+    }
+
+    /// The result does not depend on `standard_conforming_strings` or `backslash_quote`.
+    private struct Body {
+        private var text = ""
+        private var hasEscapes = false
+
+        var literal: String { (hasEscapes ? "E'" : "'") + text + "'" }
+
+        mutating func escape(_ sequence: String) {
+            hasEscapes = true
+            text += "\\" + sequence
+        }
+
+        mutating func append(_ scalar: Unicode.Scalar) {
+            switch scalar {
+            case "'": text += "''"
+            case "\\": escape("\\")
+            case "\n": escape("n")
+            case "\r": escape("r")
+            case "\t": escape("t")
+            case _ where !scalar.needsEscape: text.unicodeScalars.append(scalar)
+            case _ where scalar.isASCII: escape("x" + scalar.value.padded(2, radix: 16))
+            default: escape("u" + scalar.value.padded(4, radix: 16))
+            }
+        }
+    }
+
+    /// `pg_temp.stored_value` accepts only varlena types, so a fixed-length value is wrapped in an array.
+    private static func stored(_ bytes: [UInt8], _ type: ValueType) -> String? {
+        func call(_ name: String, _ oid: UInt32, _ bytes: [UInt8]) -> String {
+            "pg_temp.stored_value(NULL::\(name), \(oid), '\\x\(String(decoding: ValueText.hex(bytes), as: UTF8.self))')"
+        }
+        let definition = type.definition
+        if definition.length == -1 { return call(type.name, definition.oid, bytes) }
+        guard definition.array != 0, bytes.count == definition.length else { return nil }
+        // One dimension, no null bitmap, the element type, one element, lower bound 1.
+        let header = [1, 0, definition.oid, 1, 1].flatMap { word in
+            (0..<4).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) }
+        }
+        let alignment = max(1, definition.alignment)
+        let padding = [UInt8](repeating: 0, count: (alignment - bytes.count % alignment) % alignment)
+        return "(\(call(type.name + "[]", definition.array, header + bytes + padding)))[1]"
+    }
+}

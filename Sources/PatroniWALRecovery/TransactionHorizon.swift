@@ -1,0 +1,42 @@
+// Derives from a sequence of WAL records which transaction IDs were assigned when.
+
+import PatroniClusterModel
+import PatroniWAL
+
+struct TransactionHorizon {
+    /// Transactions from this ID on began after the first record that was observed.
+    private var firstCovered: UInt32?
+    /// One more than the highest ID that is known to appear in the WAL before the fork. The new primary has replayed that
+    /// WAL, so it assigns no lower ID.
+    private(set) var forkXID: UInt32?
+
+    mutating func observe(_ record: WALRecord, _ format: WALFormat, fork: LSN) {
+        let running = RunningTransactions(record, format)
+        let afterShutdown = record.nextXIDAtShutdown(format)
+        firstCovered = firstCovered ?? running?.next ?? afterShutdown
+        guard record.start < fork else { return }
+        if record.transaction != 0 { raiseForkXID(to: record.transaction &+ 1) }
+        if let next = running.map({ $0.latestCompleted &+ 1 }) ?? afterShutdown { raiseForkXID(to: next) }
+    }
+
+    /// Whether every record of the transaction was observed, provided that the WAL had no gap.
+    func covers(_ xid: UInt32) -> Bool { firstCovered.map { !RunningTransactions.isBefore(xid, $0) } ?? false }
+
+    private mutating func raiseForkXID(to next: UInt32) {
+        // IDs 0 to 2 are reserved and are skipped at wraparound.
+        if forkXID.map({ RunningTransactions.isBefore($0, next) }) ?? true { forkXID = max(next, 3) }
+    }
+}
+
+extension WALRecord {
+    package var isShutdownCheckpoint: Bool { manager == Manager.log && info & 0xF0 == 0x00 }
+
+    /// The position of `nextXid` in a checkpoint record is the same from PostgreSQL 13 to 18.
+    fileprivate func nextXIDAtShutdown(_ format: WALFormat) -> UInt32? {
+        guard isShutdownCheckpoint, format.version <= 18, let main = parts(format)?.main else { return nil }
+        var cursor = ByteCursor(bytes, main)
+        cursor.skip(24)
+        let next = cursor.next(UInt32.self)
+        return cursor.isShort ? nil : next
+    }
+}

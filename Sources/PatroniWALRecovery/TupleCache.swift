@@ -1,0 +1,59 @@
+// Recently written row versions. An update or delete often identifies the old row only by its position.
+
+import PatroniWAL
+
+/// The contents of a position change only through a heap record for that position. The cache is therefore correct as long as
+/// it receives every such record of a file, in order. Forgetting a page is always safe.
+struct TupleCache {
+    private struct PageID: Hashable {
+        var file: RelationFile
+        var block: UInt32
+    }
+
+    private struct Page {
+        var image: [UInt8] = []
+        /// Versions that were written after the image. Nil if the contents are unknown.
+        var tuples: [Int: HeapTuple?] = [:]
+        var size = 200
+    }
+
+    /// The older generation is dropped when the recent one reaches this size.
+    private static let generationSize = 8 << 20
+
+    private var recent: [PageID: Page] = [:]
+    private var older: [PageID: Page] = [:]
+    private var recentSize = 0
+
+    subscript(id: TupleID) -> HeapTuple? {
+        let key = PageID(file: id.file, block: id.block)
+        guard let page = recent[key] ?? older[key] else { return nil }
+        return page.tuples[id.offset] ?? HeapTuple(page: page.image, number: id.offset)
+    }
+
+    /// - Parameter image: Nil if the page was replaced with unknown contents.
+    mutating func store(image: [UInt8]?, of block: WALRecord.Block) {
+        let key = PageID(file: block.relation, block: block.number)
+        _ = remove(key)
+        if let image { insert(Page(image: image, size: image.count + 200), at: key) }
+    }
+
+    mutating func store(_ tuple: HeapTuple?, at id: TupleID) {
+        let key = PageID(file: id.file, block: id.block)
+        var page = remove(key) ?? Page()
+        func size(_ tuple: HeapTuple?) -> Int { (tuple?.body.count ?? 0) + 128 }
+        page.size += size(tuple) - (page.tuples.updateValue(tuple, forKey: id.offset).map(size) ?? 0)
+        insert(page, at: key)
+    }
+
+    private mutating func remove(_ key: PageID) -> Page? {
+        guard let page = recent.removeValue(forKey: key) else { return older.removeValue(forKey: key) }
+        recentSize -= page.size
+        return page
+    }
+
+    private mutating func insert(_ page: Page, at key: PageID) {
+        if recentSize > Self.generationSize { (older, recent, recentSize) = (recent, [:], 0) }
+        recent[key] = page
+        recentSize += page.size
+    }
+}

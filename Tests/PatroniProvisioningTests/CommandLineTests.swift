@@ -1,0 +1,97 @@
+// What the machines' commands accept, and what stays the agent's.
+
+import ArgumentParser
+import FoundationEssentials
+import PatroniConfiguration
+import PatroniPlatform
+import Testing
+
+@testable import PatroniProvisioning
+@testable import PatroniSupport
+
+@Suite("The machines' commands") struct CommandLineTests {
+    @Test func `a configuration may be called like a command`() throws {
+        let folder = "\(FileManager.default.temporaryDirectory.path)/commands-\(UUID())"
+        defer { try? FileTree.remove(folder) }
+        try FileTree.create(folder + "/join")
+        for file in ["init", "join/patroni.yml"] { try DurableFile.write("\(folder)/\(file)", "scope: shop\n") }
+        try DurableFile.write(folder + "/token", "patroni join 10.0.0.1 --token K1\n")
+        func isCommand(_ line: String) -> Bool {
+            MachineProgram(line.split(separator: " ").map(String.init), in: folder) != nil
+        }
+        for line in [
+            "init", "join", "init --validate-config -i", "leave --generate-sample-config", "./init", "a.yml", "",
+        ] {
+            #expect(!isCommand(line), "\(line)")
+        }
+        for line in ["init shop", "init --help", "init shop --port 5433", "join a --token K1", "token", "leave"] {
+            #expect(isCommand(line), "\(line)")
+        }
+    }
+
+    @Test(arguments: [
+        "shop --etcd a --consul b", "shop --adopt --data-dir /a", "shop --data-dir data", "shop --data-dir /",
+        "shop --data-dir /a/../b", "shop --port 80", "shop --port 2379",
+    ])
+    func `options that can't be meant are refused`(_ line: String) {
+        #expect(throws: (any Error).self) { try InitCommand.parse(line.split(separator: " ").map(String.init)) }
+    }
+
+    @Test(arguments: ["", "a b", "../a", "-a", "a\nETCD_X=1", "ä", "a,b=c", String(repeating: "a", count: 64)])
+    func `a name is a plain word`(_ name: String) async {
+        #expect(await complaint { try MachineRecord.check(name, as: "the name") }.contains("won't do"))
+    }
+
+    @Test func `a token's life is a time with a unit`() throws {
+        #expect(try TokenCommand.life("90m") == .seconds(5400))
+        for text in ["", "5", "0s", "-1h", "31d", "9223372036854775807d"] {
+            #expect(throws: (any Error).self) { try TokenCommand.life(text) }
+        }
+    }
+
+    @Test func `a store that is there gets its login from the variables`() throws {
+        let command = try InitCommand.parse(["shop", "--etcd", "https://a:2379/, https://b:2379"])
+        let tree = try command.store(variables: ["PATRONI_ETCD3_USERNAME": "u", "PATRONI_NAME": "other"])
+        #expect(tree == ["etcd3": ["hosts": ["a:2379", "b:2379"], "protocol": "https", "username": "u"]])
+        #expect(throws: MachineFailure.self) { try InitCommand.parse(["shop", "--etcd", "a:b"]).store(variables: [:]) }
+    }
+
+    @Test(arguments: [("consul", "https://127.0.0.1:8501"), ("zookeeper", "a:2181,b:2181"), ("etcd", "a:2379")])
+    func `each option names its store as the agent reads it`(_ store: String, _ servers: String) throws {
+        let tree = try #require(try InitCommand.parse(["shop", "--\(store)", servers]).store(variables: [:]))
+        #expect(try ControlConfiguration(local: tree).store.section.hasPrefix(store))
+        #expect(IgnoredSettings.inFile(tree, dynamic: [:]).isEmpty)
+    }
+
+    @Test func `the address is guessed only where it is clear`() async throws {
+        let two = [("eth0", "10.0.0.1"), ("eth0", "fd00::1"), ("eth1", "10.1.0.1")]
+        #expect(try OwnAddresses(all: two, outward: "eth1").choose(given: nil) == "10.1.0.1")
+        let addresses = OwnAddresses(all: two, outward: nil)
+        #expect(try addresses.choose(given: "fd00:0::1") == "fd00::1")
+        #expect(try addresses.choose(given: nil, seen: "10.0.0.1") == "10.0.0.1")
+        for (given, seen) in [(nil, nil), ("127.0.0.1", nil), ("pg1", nil), (nil, "10.9.9.9")] as [(String?, String?)] {
+            #expect(await complaint { _ = try addresses.choose(given: given, seen: seen) }.contains("--address"))
+        }
+    }
+
+    @Test func `a repeated command goes on with the plan, and another one is refused`() async throws {
+        let layout = Layout(root: "\(FileManager.default.temporaryDirectory.path)/record-\(UUID())")
+        defer { try? FileTree.remove(layout.root) }
+        var plan = SetupPlan()
+        plan.settings = ["postgresql": ["data_dir": "/srv/shop", "connect_address": "10.0.0.1:5432"]]
+        (plan.next, plan.files, plan.resident) = (.database, ["ca.crt": "a\nb"], ResidentServer(dataDirectory: "/a"))
+        let machine = MachineRecord(
+            scope: "shop", name: "pg1", address: "10.0.0.1", role: .founder, runsEtcd: true, stage: .settingUp(plan))
+        try machine.write(layout)
+        #expect(try MachineRecord.read(layout) == machine)
+        #expect(try FileOwnership.of(layout.record)?.mode == 0o600)
+        try MachineOptions.parse(["--name", "pg1", "--data-dir", "/srv/shop/"]).check(
+            against: machine, isSameCommand: true)
+        for other in [["--name", "pg2"], ["--port", "5433"], ["--address", "10.0.0.2"], ["--data-dir", "/srv/b"]] {
+            let refusal = await complaint {
+                try MachineOptions.parse(other).check(against: machine, isSameCommand: true)
+            }
+            #expect(refusal.contains("Repeat that command as it was"))
+        }
+    }
+}

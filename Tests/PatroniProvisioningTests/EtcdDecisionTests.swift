@@ -1,0 +1,77 @@
+// Which machine may come or go, and which chore is due, for each state of etcd's members.
+
+import PatroniSupport
+import Testing
+
+@testable import PatroniProvisioning
+
+@Suite("Decisions about etcd") struct EtcdDecisionTests {
+    /// A letter for each of pg1, pg2, …: `w` is well, `d` is dead, `c` is cut off, `l` is a learner.
+    private func survey(_ states: String, _ status: JSONObject = [:]) -> EtcdSurvey {
+        EtcdSurvey(
+            members: states.enumerated().map { index, state in
+                var known = status
+                known["version"] = status["version"] ?? "3.4.23"
+                known["leader"] = state == "c" ? "0" : "1"
+                return EtcdSurvey.Member([
+                    "ID": .string("\(index + 1)"), "name": .string("pg\(index + 1)"), "isLearner": .bool(state == "l"),
+                    "peerURLs": [.string("https://10.0.0.\(index + 1):2380")],
+                    "status": state == "d" ? .null : .object(known),
+                ])
+            })
+    }
+
+    @Test(arguments: [
+        ("www", 0, ""), ("ww", 1, ""), ("wwd", 2, ""), ("wwwwd", 0, ""), ("wl", 1, ""), ("w", 0, "only machine"),
+        ("wl", 0, "only machine"), ("wwd", 0, "Bring pg3 back first"), ("wwc", 0, "Bring pg3 back first"),
+        ("wwwdd", 0, "Bring pg4 and pg5 back"), ("cd", 1, "patroni remove --force"),
+    ])
+    func `a member goes only where the rest keeps a majority`(_ states: String, _ index: Int, _ words: String) {
+        let survey = survey(states)
+        let obstacle = survey.obstacle(toRemoving: survey.members[index])
+        #expect(words.isEmpty ? obstacle == nil : obstacle?.contains(words) == true, "\(obstacle ?? "")")
+    }
+
+    @Test(arguments: [
+        ("ww", "pg3", 3, false, ""), ("wl", "pg2", 2, true, ""), ("ww", "pg2", 3, false, "another --name"),
+        ("wwd", "pg3", 3, false, "patroni remove pg3"), ("wwd", "pg4", 4, false, "patroni remove pg3"),
+    ])
+    func `a machine comes only with a name and an address of its own`(
+        _ states: String, _ name: String, _ number: Int, _ hasData: Bool, _ words: String
+    ) {
+        let obstacle = survey(states).obstacle(toAdding: name, at: "10.0.0.\(number)", hasData: hasData)
+        #expect(words.isEmpty ? obstacle == nil : obstacle?.contains(words) == true, "\(obstacle ?? "")")
+    }
+
+    @Test func `chores that take a member away wait for a whole cluster`() {
+        func chore(_ states: String, _ status: JSONObject = [:], installed: String? = nil) -> EtcdChore? {
+            EtcdCondition(
+                survey: survey(states, status), address: "10.0.0.1", installed: installed,
+                availableSpace: ["pg1": 1 << 30]
+            ).chore
+        }
+        let hollow: JSONObject = ["dbSize": "200000000", "dbSizeInUse": "1000000"]
+        #expect(chore("www") == nil)
+        #expect(chore("www", hollow) == .defragment)
+        #expect(chore("www", ["dbSize": "2000000", "dbSizeInUse": "10000"]) == nil)
+        #expect(chore("www", installed: "3.4.23") == .restart)
+        #expect(chore("www", installed: "3.5.16") == .restart)
+        for states in ["wwd", "wwc", "wwl"] { #expect(chore(states, hollow, installed: "3.5.16") == nil) }
+        #expect(chore("wwd", ["errors": ["memberID:1 alarm:NOSPACE "]]) == .freeSpace)
+    }
+
+    @Test(arguments: ["3.6.0", "3.3.25"]) func `etcd skips no minor version, and goes back to none`(_ version: String) {
+        let condition = EtcdCondition(survey: survey("www"), address: "10.0.0.1", installed: version)
+        #expect(condition.chore == nil)
+        #expect(condition.troubles.first?.contains("can't follow 3.4.23") == true)
+    }
+
+    @Test func `the operator is told of each member that is not well`() {
+        func condition(_ states: String) -> EtcdCondition { EtcdCondition(survey: survey(states), address: "10.0.0.1") }
+        #expect(condition("www").troubles.isEmpty)
+        #expect(condition("wwd").summary == "etcd 3.4.23: 2 of 3 voters answer, pg1 leads, 0 B of 2.0 GB.")
+        #expect(condition("wwd").troubles.first?.hasPrefix("etcd on pg3 does not answer") == true)
+        #expect(condition("wl").troubles.first?.hasPrefix("pg2 has not finished joining") == true)
+        #expect(condition("ww").troubles.first?.contains("--witness") == true)
+    }
+}

@@ -1,0 +1,111 @@
+// Input validation for etcd's settings, the upgrade path, disk space, metrics and alerts.
+
+import PatroniPlatform
+import PatroniSupport
+import Testing
+
+@testable import PatroniProvisioning
+
+@Suite("etcd maintenance") struct EtcdMaintenanceTests {
+    private func member(_ name: String, _ url: String, _ status: JSON = .null) -> EtcdSurvey.Member {
+        EtcdSurvey.Member(["name": .string(name), "peerURLs": [.string(url)], "status": status])
+    }
+
+    private func survey(_ versions: [String], size: String = "0") -> EtcdSurvey {
+        EtcdSurvey(
+            members: versions.enumerated().map { index, version in
+                let status: JSON = [
+                    "version": .string(version), "leader": "1", "dbSize": .string(size), "dbSizeInUse": "0",
+                ]
+                return member("pg\(index + 1)", "https://10.0.0.\(index + 1):2380", status)
+            })
+    }
+
+    @Test func `names and URLs from etcd cannot add anything to the settings file`() async throws {
+        let node = try await TestMachine(1)
+        let settings = EtcdSettings(layout: node.layout)
+        try settings.write(for: node.record, joining: [member("", "https://[fd00::2]:2380")])
+        let plain = try OwnedFile.read(node.layout.etcdSettings)
+        #expect(plain.contains("ETCD_INITIAL_CLUSTER=_0=https://[fd00::2]:2380,pg1="))
+        for text in ["\nEXTRA=1", "\r\nEXTRA=1", "\\", "\"", "'", ",b=c", " b", "\u{301}", "\u{0}", "\n"] {
+            try settings.write(for: node.record, joining: [member("a" + text, "https://[fd00::2]:2380")])
+            let bad = member("pg2", "https://10.0.0.2:2380" + text)
+            #expect(await complaint { try settings.write(for: node.record, joining: [bad]) }.contains("invalid etcd"))
+            #expect(try OwnedFile.read(node.layout.etcdSettings) == plain)
+            #expect(member("a" + text, "https://10.0.0.2:2380").label == "10.0.0.2")
+            #expect(EtcdSurvey.Member(["clientURLs": [.string("https://10.0.0.2:2379" + text)]]).clientURL == nil)
+            var invitation = Invitation(scope: "shop", seenAddress: "10.0.0.1")
+            invitation.etcdMembers = [bad]
+            #expect(throws: MachineFailure.self) { try invitation.validate() }
+        }
+    }
+
+    @Test(arguments: ["../patroni.yml", "member.pem", ""]) func `an invitation contains only known files`(
+        _ name: String
+    ) {
+        var invitation = Invitation(scope: "shop", seenAddress: "10.0.0.1")
+        invitation.files[name] = ""
+        #expect(throws: MachineFailure.self) { try invitation.validate() }
+    }
+
+    @Test(arguments: [
+        (["3.5.16", "3.5.16"], "3.6.4", false), (["3.5.26", "3.5.9"], "3.6.4", false),
+        (["3.5.25"], "3.6.0-rc.1", false),
+        (["3.5.26", "3.5.30"], "3.6.4", true), (["3.5.26", "3.6.4"], "3.6.4", true), (["3.5.16"], "3.5.26", true),
+        (["3.6.0", "3.5.16"], "3.6.4", true), (["3.6.4"], "3.7.0", true), (["3.5.26"], "unknown", false),
+    ])
+    func `the upgrade to 3.6 requires 3.5.26 on every member`(_ running: [String], _ new: String, _ isAllowed: Bool) {
+        let condition = EtcdCondition(survey: survey(running), address: "10.0.0.1", installed: new)
+        #expect(condition.chore == (isAllowed ? .restart : nil))
+        #expect((condition.upgradeObstacle == nil) == isAllowed)
+    }
+
+    @Test func `a node with etcd 3.6 joins only a cluster that could be upgraded to it`() {
+        #expect(EtcdJoinCheck.versionObstacle(installed: "3.6.4", survey(["3.5.26", "3.5.16"])) != nil)
+        #expect(EtcdJoinCheck.versionObstacle(installed: "3.6.4", survey(["3.5.26", "3.6.4"])) == nil)
+    }
+
+    @Test func `a reboot does not perform an upgrade that was refused`() async throws {
+        let node = try await TestMachine(1)
+        func refusal(_ version: String) async -> String {
+            await complaint { try EtcdStartCheckCommand.check(node.layout, installed: version) }
+        }
+        #expect(await refusal("3.6.4").isEmpty, "nothing is recorded before the first start")
+        try EtcdUpgradePath(own: "3.5.16", oldest: "3.5.16").record(node.layout, isComplete: true)
+        #expect(await refusal("3.6.4").contains("3.5.26"))
+        #expect(await refusal("3.5.26").isEmpty)
+        let upgraded = EtcdUpgradePath(own: "3.5.26", oldest: "3.5.26")
+        try upgraded.record(node.layout, isComplete: false)
+        #expect(await refusal("3.6.4").contains("3.5.26"), "the version of an unreachable member is unknown")
+        try upgraded.record(node.layout, isComplete: true)
+        #expect(await refusal("3.6.4").isEmpty)
+    }
+
+    @Test func `defragmentation waits for free disk space`() {
+        var condition = EtcdCondition(survey: survey(["3.4.23"], size: "200000000"), address: "10.0.0.1")
+        #expect(condition.chore == nil)
+        condition.availableSpace = ["pg1": 100 << 20]
+        #expect(condition.chore == nil)
+        #expect(condition.troubles.contains { $0.contains("of free disk space") })
+        condition.availableSpace = ["pg1": 200 << 20]
+        #expect(condition.chore == .defragment && condition.troubles.isEmpty)
+    }
+
+    @Test func `promtool accepts the metrics, and the alerts on them fire when they should`() async throws {
+        let node = MachineRecord(scope: "shop", name: "pg1", address: "", role: .server, runsEtcd: true, stage: .member)
+        let time = WallTime(secondsSince1970: 1_800_000_000)
+        let text = MaintenanceMetrics(
+            node: node, at: time, certificateExpiry: ["pg1": time, "pg3": time], voters: (4, 2)
+        ).text
+        try await Tools().run(["promtool", "check", "metrics"], input: text)
+        #expect(text.contains("patroni_etcd_has_quorum{scope=\"shop\",name=\"pg1\"} 0\n"))
+        #expect(text.contains("_seconds{scope=\"shop\",name=\"pg1\",node=\"pg3\"} 1800000000\n"))
+
+        let example = projectRoot + "/examples/prometheus"
+        try await Tools().run(["promtool", "test", "rules", example + "/rules-test.yml"])
+        let names = try OwnedFile.read(example + "/rules.yml").matches(
+            of: #/patroni_(?:etcd|certificate|maintenance)_\w+/#)
+        #expect(!names.isEmpty)
+        for name in names { #expect(text.contains("\n\(name.output){")) }
+    }
+}

@@ -1,0 +1,130 @@
+// Snapshot restores on a real etcd cluster of three nodes.
+
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+import TestSupport
+import Testing
+
+@testable import PatroniProvisioning
+
+@Suite("Restoring an etcd snapshot", .fewAtATime) struct EtcdRestoreTests {
+    private func put(_ name: String, _ value: String, on node: TestMachine) async throws(MachineFailure) {
+        let body: JSONObject = [
+            "key": .string(Base64.encode("/service/shop/" + name)), "value": .string(Base64.encode(value)),
+        ]
+        try await eventually(within: .seconds(60)) { () throws(MachineFailure) in
+            _ = try await EtcdAdmin(node.host, seeds: []).call(node.url, "kv/put", body)
+        }
+    }
+
+    /// A linearizable read, which requires quorum.
+    private func marker(on node: TestMachine, within limit: Duration = .seconds(60)) async -> String? {
+        try? await eventually(within: limit) { () throws(MachineFailure) in
+            let body: JSONObject = ["key": .string(Base64.encode("/service/shop/marker"))]
+            let response = try await EtcdAdmin(node.host, seeds: []).call(
+                node.url, "kv/range", body, within: .seconds(2))
+            return String(decoding: (response["kvs"]?.array?.first?["value"]).base64Bytes, as: UTF8.self)
+        }
+    }
+
+    private func cluster() async throws -> [TestMachine] {
+        let pg1 = try await TestMachine(1)
+        let nodes = [pg1, try await TestMachine(2, beside: pg1), try await TestMachine(3, beside: pg1)]
+        let members = nodes.map { node in
+            EtcdSurvey.Member([
+                "name": .string(node.record.name), "peerURLs": [.string(node.layout.peerURL(node.record.address))],
+                "clientURLs": [.string(node.url)],
+            ])
+        }
+        for node in nodes {
+            try node.startEtcd(
+                joining: members.filter { $0.name != node.record.name }, ["ETCD_INITIAL_CLUSTER_STATE": "new"])
+            try StoreFile(layout: node.layout).follow(EtcdSurvey(members: members))
+        }
+        return nodes
+    }
+
+    private func plan(_ file: String, on node: TestMachine, attempt: Int = 1) async throws -> EtcdRestore {
+        try await EtcdRestore(SnapshotFile(host: node.host, path: file), on: node.record, attempt: attempt)
+    }
+
+    @Test func `the old and the restored cluster never both have quorum`() async throws {
+        let nodes = try await cluster()
+        let (pg1, pg2, pg3) = (nodes[0], nodes[1], nodes[2])
+        try await put("initialize", "7000000000000000001", on: pg1)
+        let admin = try EtcdAdmin(pg1.host, pg1.record)
+        _ = await NodeStatus(availableSpace: 1, certificateExpiry: pg3.host.time.wallTime, witnessAddress: "127.0.0.3")
+            .exchange(as: "pg3", among: try await admin.survey(), MaintenanceKeys(admin: admin, url: pg1.url))
+        try await put("members/pg1", "{}", on: pg1)
+        try await put("marker", "snapshot", on: pg1)
+        let file = try await EtcdSnapshots(host: pg1.host).take(from: pg1.url, label: "manual")
+        try await put("marker", "later", on: pg1)
+        #expect(await marker(on: pg3) == "later")
+
+        let damaged = pg1.layout.root + "/damaged.db"
+        try await pg1.host.tools.run(["sh", "-c", #"head -c 16384 "$0" > "$1""#, file, damaged])
+        let refusal = await complaint { try await plan(damaged, on: pg1).rehearse(in: pg1.layout.root, force: true) }
+        #expect(refusal.contains("snapshot"), "\(refusal)")
+        let plans = [try await plan(file, on: pg1), try await plan(file, on: pg2), try await plan(file, on: pg3)]
+        #expect(
+            try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.state)
+                == .init(systemIdentifier: "7000000000000000001", members: ["pg1"], witnessAddresses: ["127.0.0.3"]))
+        #expect(Set(plans.map(\.id)).count == 1)
+        #expect(await complaint { try await plans[0].rehearse(in: pg1.layout.state, force: false) }.contains("--force"))
+
+        func restore(_ index: Int) async throws {
+            nodes[index].stopEtcd()
+            let kept = try #require(try await plans[index].replaceData())
+            #expect(FileReading.exists(kept + "/snap/db"))
+            try EtcdStartCheckCommand.check(nodes[index].layout, installed: nil)
+            try nodes[index].startEtcd()
+        }
+        try await restore(0)
+        #expect(await marker(on: pg2) == "later")
+        #expect(await marker(on: pg1, within: .zero) == nil)
+        try await restore(1)
+        #expect(await marker(on: pg1) == "snapshot")
+        #expect(await marker(on: pg3, within: .zero) == nil)
+
+        // An interrupted restore keeps etcd from starting, and is repeated.
+        try RestoreJournal(isReplacingData: true).write(pg3.layout)
+        #expect(throws: MachineFailure.self) { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }
+        #expect(try !plans[2].isComplete())
+        try await restore(2)
+        #expect(await marker(on: pg3) == "snapshot")
+        #expect(try await plan(file, on: pg3).isComplete())
+        #expect(try await !plan(file, on: pg3, attempt: 2).isComplete())
+
+        // A member that has lost its restored data must not return under the same ID.
+        pg3.stopEtcd()
+        try OwnedFile.remove(pg3.layout.etcdData)
+        #expect(await complaint { _ = try plans[2].isComplete() }.contains("--attempt"))
+        try EtcdUpgradePath(own: "3.4.23", oldest: "3.4.23").record(pg3.layout, isComplete: true)
+        #expect(
+            await complaint { try EtcdStartCheckCommand.check(pg3.layout, installed: nil) }.contains("has been lost"))
+        try EtcdUpgradePath(own: "3.4.23", oldest: "3.4.23").record(pg2.layout, isComplete: true)
+        try EtcdStartCheckCommand.check(pg2.layout, installed: nil)
+        withExtendedLifetime(nodes) {}
+    }
+
+    @Test func `a snapshot is refused if the agents could not use it safely`() {
+        func obstacle(_ identifier: String?, isUpgrading: Bool = false, _ check: RestoreCheck, force: Bool = false)
+            -> String
+        {
+            let contents = SnapshotFile.Contents(systemIdentifier: identifier, isUpgradeUnderway: isUpgrading)
+            return check.obstacle(to: contents, scope: "shop", force: force) ?? ""
+        }
+        let withWitness = SnapshotFile.Contents(systemIdentifier: "7000000001", witnessAddresses: ["10.0.0.3"])
+        #expect(RestoreCheck(unreachable: ["10.0.0.3"]).obstacle(to: withWitness, scope: "shop", force: false) == nil)
+        let healthy = RestoreCheck(
+            systemIdentifiers: ["7000000001"], hasRunningPrimary: true, unreachable: ["10.0.0.3"])
+        #expect(obstacle("7000000001", healthy).isEmpty)
+        #expect(obstacle(nil, healthy, force: true).contains("does not contain"))
+        #expect(obstacle("7000000002", healthy, force: true).contains("system identifier 7000000002"))
+        #expect(obstacle("7000000001", isUpgrading: true, healthy, force: true).contains("during a major upgrade"))
+        #expect(obstacle("7000000001", RestoreCheck(unreachable: ["10.0.0.3"])).contains("10.0.0.3 is not responding"))
+        #expect(obstacle("7000000001", RestoreCheck()).isEmpty)
+        #expect(obstacle("7000000001", RestoreCheck(members: ["pg2"])).contains("does not list pg2"))
+    }
+}

@@ -1,0 +1,45 @@
+// The systemd units of the maintenance and join services, and what purging the package reports.
+
+import PatroniPlatform
+import Testing
+
+@testable import PatroniProvisioning
+
+@Suite("Units and package scripts") struct PackagingTests {
+    private func lines(_ unit: String) throws -> [Substring] {
+        try OwnedFile.read("\(projectRoot)/deploy/systemd/\(unit)").split(separator: "\n")
+    }
+
+    @Test(arguments: [Services.care, Services.door]) func `the root services are sandboxed`(_ unit: String) throws {
+        let lines = try lines(unit)
+        for setting in ["ProtectSystem=strict", "NoNewPrivileges=yes", "CapabilityBoundingSet=", "SystemCallFilter="] {
+            #expect(lines.contains { $0.hasPrefix(setting) }, "\(setting)")
+        }
+    }
+
+    @Test func `no command receives etcd's environment as root`() throws {
+        let commands = try lines(Services.etcd).filter { $0.hasPrefix("Exec") }
+        #expect(!commands.isEmpty && commands.allSatisfy { $0.contains("=/") })
+        #expect(try lines(Services.etcd).contains("EnvironmentFile=-\(Layout().etcdOnce)"))
+    }
+
+    @Test func `a purge lists the remaining secrets and deletes none`() async throws {
+        let node = try await TestMachine(1)
+        let layout = node.layout
+        try node.record.write(layout)
+        try OwnedFile.write(layout.memberFile + ".left", "postgresql:\n  data_dir: /srv/shop\n", for: .owner)
+        func run(_ action: String) async throws -> String {
+            try await Tools().run([
+                "env", "DPKG_ROOT=\(layout.root)", "sh", projectRoot + "/deploy/debian/postrm", action,
+            ])
+        }
+        #expect(try await run("upgrade").isEmpty)
+        let output = try await run("purge")
+        for path in [layout.authorityKey, layout.certificates, layout.etcdConfiguration, layout.memberFile + ".left"] {
+            #expect(output.contains("  \(path.dropFirst(layout.root.count)): ") && FileReading.exists(path), "\(path)")
+        }
+        #expect(output.contains("/srv/shop") && output.contains("patroni remove"))
+        try FileTree.empty(layout.root)
+        #expect(try await run("purge").isEmpty)
+    }
+}

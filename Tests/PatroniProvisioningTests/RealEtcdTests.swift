@@ -1,0 +1,107 @@
+// What `init`, `join`, `leave` and patroni-care believe about etcd, on the installed one.
+
+import PatroniConfiguration
+import PatroniHTTP
+import PatroniPlatform
+import PatroniSupport
+import Testing
+
+@testable import PatroniProvisioning
+
+@Suite("The cluster's own etcd") struct RealEtcdTests {
+    private func first(_ changes: [String: String] = [:]) async throws -> (TestMachine, EtcdAdmin) {
+        let machine = try await TestMachine(1)
+        try machine.startEtcd(changes)
+        let admin = try EtcdAdmin(machine.host, machine.record)
+        _ = try await admin.promote(machine.record.address)
+        return (machine, admin)
+    }
+
+    @Test func `a machine joins as a learner, becomes a voter and goes again, and each step can be repeated`()
+        async throws
+    {
+        let (pg1, admin) = try await first()
+        let pg2 = try await TestMachine(2, beside: pg1)
+        let joining = try EtcdAdmin(pg2.host, seeds: [pg2.url, pg1.url])
+        _ = try await joining.addLearner("pg2", at: "127.0.0.2", hasData: false)
+        let added = try await joining.addLearner("pg2", at: "127.0.0.2", hasData: false)
+        #expect(added.members.map(\.isLearner) == [true, false], "sorted by label, and the learner has no name yet")
+        #expect(added.hasMajority && !added.isWhole)
+        // A voter that has not started would have stopped all writes.
+        try await admin.call(pg1.url, "kv/put", ["key": "YQ=="])
+        let snapshots = try FileReading.names(in: pg2.layout.snapshots)
+        #expect(snapshots.count == 1)
+        try await pg2.host.tools.run(["etcdctl", "snapshot", "status", "\(pg2.layout.snapshots)/\(snapshots[0])"])
+
+        try pg2.startEtcd(joining: added.voters)
+        _ = try await joining.promote("127.0.0.2")
+        let both = try await joining.promote("127.0.0.2")
+        #expect(both.voters.map(\.name) == ["pg1", "pg2"])
+        #expect(try StoreFile(layout: pg1.layout).follow(both))
+        #expect(try !StoreFile(layout: pg1.layout).follow(both))
+        #expect(StoreFile(layout: pg1.layout).urls == [pg1.url, pg2.url])
+
+        try await admin.remove("127.0.0.1")
+        #expect(try await joining.remove("127.0.0.1").members.map(\.name) == ["pg2"])
+        #expect(try await joining.departed(pg2.url) == ["pg1"])
+        withExtendedLifetime((pg1, pg2)) {}
+    }
+
+    @Test func `only the cluster's certificates get in, and a renewed one is shown without a restart`() async throws {
+        let (pg1, admin) = try await first()
+        var tls = ClientTLSSettings()
+        tls.authorities = pg1.layout.authority
+        let withoutCertificate = try HTTPTransport(tls: tls)
+        await #expect(throws: HTTPFailure.self) {
+            try await withoutCertificate.send(
+                HTTPRequest(.get, pg1.url + "/version"), by: SystemTime().now + .seconds(30))
+        }
+        try await pg1.certificates(clockOffset: 300).renew()
+        let new = try await CertificateAuthority.first(in: try OwnedFile.read(pg1.layout.etcdIdentity), pg1.host.tools)
+            .hash
+        for port in [pg1.layout.ports.etcdClients, pg1.layout.ports.etcdPeers] {
+            #expect(try await pg1.shownCertificate(on: port) == new)
+        }
+
+        // The gateway refuses a certificate with a common name once logins are on; ours have none.
+        try await admin.call(pg1.url, "auth/user/add", ["name": "root", "password": "p"], within: .seconds(60))
+        try await admin.call(pg1.url, "auth/user/grant", ["user": "root", "role": "root"])
+        try await admin.call(pg1.url, "auth/enable")
+        let login: JSONObject = ["name": "root", "password": "p"]
+        #expect(try await admin.call(pg1.url, "auth/authenticate", login, within: .seconds(60))["token"] != nil)
+        withExtendedLifetime(pg1) {}
+    }
+
+    @Test func `a full etcd takes writes again, and chores go by turns`() async throws {
+        let quota: Int64 = 1 << 20
+        let (pg1, admin) = try await first(["ETCD_QUOTA_BACKEND_BYTES": "\(quota)"])
+        let put: JSONObject = ["key": "YQ==", "value": .string(String(repeating: "eHh4", count: 30000))]
+        var refusal = ""
+        for _ in 0..<500 where refusal.isEmpty {
+            refusal = await complaint { try await admin.call(pg1.url, "kv/put", put) }
+        }
+        #expect(refusal.contains("space exceeded"))
+        let full = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
+            let condition = EtcdCondition(
+                survey: try await admin.survey(), address: "127.0.0.1", quota: quota, availableSpace: ["pg1": 1 << 30])
+            guard condition.chore == .freeSpace else { throw MachineFailure("no alarm is seen") }
+            return condition
+        }
+        #expect(full.troubles.contains { $0.hasPrefix("etcd is full") })
+        let upkeep = EtcdUpkeep(admin: admin, host: pg1.host)
+        var cramped = full
+        cramped.availableSpace = ["pg1": 1 << 20]
+        #expect(await complaint { _ = try await upkeep.carryOut(.freeSpace, cramped) }.contains("of free disk space"))
+        #expect(try await admin.survey().hasAlarm("NOSPACE"))
+        #expect(try await upkeep.carryOut(.freeSpace, full) != nil)
+        try await admin.call(pg1.url, "kv/put", put)
+
+        var during: String? = "not asked"
+        let isOurs = try await admin.inTurn("pg2", pg1.url) { () throws(MachineFailure) in
+            during = try await upkeep.carryOut(.defragment, full)
+        }
+        #expect(isOurs && during == nil)
+        #expect(try await upkeep.carryOut(.defragment, full) == "defragmented etcd")
+        withExtendedLifetime(pg1) {}
+    }
+}

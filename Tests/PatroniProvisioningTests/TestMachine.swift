@@ -1,0 +1,109 @@
+// A machine in a temporary folder, with an address of the loopback: real openssl and real etcd, without systemd.
+
+import FoundationEssentials
+import Glibc
+import PatroniPlatform
+import PatroniSupport
+import Synchronization
+import Testing
+
+@testable import PatroniProvisioning
+
+final class TestMachine: Sendable {
+    let host: Host
+    let record: MachineRecord
+    private let etcd = Mutex<ProcessHandle?>(nil)
+
+    var layout: Layout { host.layout }
+    var url: String { layout.clientURL(record.address) }
+
+    /// With the authority and the ports of `cluster`, or with new ones.
+    init(
+        _ number: Int, beside cluster: TestMachine? = nil, role: MachineRecord.Role = .server,
+        time: any TimeSource = SystemTime()
+    ) async throws {
+        let user = try #require(SystemUser.current).name
+        var layout = Layout(root: "\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())")
+        (layout.postgres, layout.etcd) = (user, user)
+        var free: Set<Int> = []
+        while free.count < 4 {
+            // All nodes of a cluster use the same ports, and other tests also listen on these addresses.
+            let port = try #require(Machine.freePort())
+            if (2...4).allSatisfy({ Machine.isPortFree(port, at: "127.0.0.\($0)") }) { free.insert(Int(port)) }
+        }
+        let ports = Array(free)
+        layout.ports =
+            cluster?.layout.ports
+            ?? .init(restAPI: ports[3], door: ports[0], etcdClients: ports[1], etcdPeers: ports[2])
+        host = Host(layout: layout, time: time, say: { _ in })
+        record = MachineRecord(
+            scope: "shop", name: "pg\(number)", address: "127.0.0.\(number)", role: role, runsEtcd: true,
+            stage: .member)
+        for folder in [layout.certificates, layout.etcdConfiguration, layout.state] { try FileTree.create(folder) }
+        let authority: (certificate: String, key: String)
+        if let theirs = cluster?.layout {
+            authority = (try OwnedFile.read(theirs.authority), try OwnedFile.read(theirs.authorityKey))
+        } else {
+            authority = try await CertificateAuthority(host: host).create(for: "shop")
+        }
+        try OwnedFile.write(layout.authority, authority.certificate, for: .all)
+        try OwnedFile.write(layout.etcdAuthority, authority.certificate, for: .all)
+        try OwnedFile.write(layout.authorityKey, authority.key, for: .owner)
+        try await CertificateAuthority(host: host).issue(for: record)
+    }
+
+    deinit {
+        stopEtcd()
+        try? FileTree.remove(layout.root)
+    }
+
+    func stopEtcd() {
+        guard let process = etcd.withLock({ $0 }) else { return }
+        _ = try? process.send(SIGKILL)
+        for _ in 0..<500 where !process.hasExited { usleep(10000) }
+    }
+
+    /// This node's certificates, as seen with a clock that is wrong by `days`.
+    func certificates(clockOffset days: Int = 0) -> NodeCertificates {
+        var host = host
+        host.time = ShiftedTime(offset: .seconds(days * 86400))
+        return NodeCertificates(host: host, node: record)
+    }
+
+    /// With the variables of its file, as the unit starts it.
+    func startEtcd(joining others: [EtcdSurvey.Member] = [], _ changes: [String: String] = [:]) throws {
+        try EtcdSettings(layout: layout).write(for: record, joining: others)
+        var variables = changes
+        for line in try OwnedFile.read(layout.etcdSettings).split(separator: "\n") where !line.hasPrefix("#") {
+            let parts = line.split(separator: "=", maxSplits: 1).map(String.init)
+            variables[parts[0]] = changes[parts[0]] ?? parts[1]
+        }
+        let log = open(layout.root + "/etcd.log", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        defer { close(log) }
+        let program = try #require(Machine.findProgram("etcd"), "make install-dependencies")
+        let process = try DetachedProcess.start(program, [], environment: variables, output: log, errorOutput: log)
+        etcd.withLock { $0 = process }
+    }
+
+    /// The hash of the certificate that a server shows now.
+    func shownCertificate(on port: Int) async throws -> String {
+        let script = #"openssl s_client -connect "$0" </dev/null 2>/dev/null; true"#
+        let shown = try await host.tools.run(["sh", "-c", script, "\(record.address):\(port)"])
+        return try await CertificateAuthority.first(in: shown, host.tools).hash
+    }
+}
+
+struct ShiftedTime: TimeSource {
+    let offset: Duration
+    var now: Moment { SystemTime().now }
+    var wallTime: WallTime { SystemTime().wallTime + offset }
+    func sleep(until deadline: Moment) async { await SystemTime().sleep(until: deadline) }
+}
+
+let projectRoot = DurableFile.directory(of: DurableFile.directory(of: DurableFile.directory(of: #filePath)))
+
+/// The text of the failure that `body` ends with; empty when it succeeds.
+func complaint(_ body: () async throws -> Void) async -> String {
+    do { try await body() } catch { return "\(error)" }
+    return ""
+}
