@@ -45,11 +45,11 @@ package enum DetachedProcess {
         return ProcessHandle(orphan: pid)
     }
 
-    private static func assignments(_ environment: [String: String]) -> [String] {
+    static func assignments(_ environment: [String: String]) -> [String] {
         environment.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }
     }
 
-    private static func withCStrings<Result>(
+    static func withCStrings<Result>(
         _ strings: [String], _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>) -> Result
     ) -> Result {
         let copies = strings.map { string in

@@ -1,35 +1,9 @@
-// Writing files so that a crash leaves either the old or the new one. Blocking: call it off the cooperative pool.
+// Removes, renames and flushes files and directories. Blocking: call it off the cooperative pool.
 
 import Glibc
 
-/// Files that must survive a power cut whole.
+/// The operations, other than ``AtomicFile``, on files that must survive a power failure.
 package enum DurableFile {
-    /// Replaces the file at once: temporary file beside it, fsync, rename, fsync of the directory.
-    package static func write(_ path: String, _ contents: some Sequence<UInt8>, mode: UInt32 = 0o600) throws(FileError)
-    {
-        let (temporary, fd) = try create(beside: path)
-        do throws(FileError) {
-            defer { close(fd) }
-            guard fchmod(fd, mode) == 0 else { throw FileError("set the mode of", temporary, .last) }
-            try append(ArraySlice(contents), to: fd, temporary)
-            guard fsync(fd) == 0 else { throw FileError("flush", temporary, .last) }
-        } catch {
-            unlink(temporary)
-            throw error
-        }
-        guard rename(temporary, path) == 0 else {
-            let error = FileError("replace", path, .last)
-            unlink(temporary)
-            throw error
-        }
-        try syncDirectory(directory(of: path))
-    }
-
-    /// Replaces the file at once with text.
-    package static func write(_ path: String, _ text: String, mode: UInt32 = 0o600) throws(FileError) {
-        try write(path, text.utf8, mode: mode)
-    }
-
     /// Removes a file or link; a missing one is no error.
     package static func remove(_ path: String) throws(FileError) {
         if unlink(path) != 0, errno != ENOENT { throw FileError("remove", path, .last) }
@@ -65,14 +39,6 @@ package enum DurableFile {
         var bare = Substring(directory)
         while bare.count > 1, bare.hasSuffix("/") { bare.removeLast() }
         return bare + suffix
-    }
-
-    private static func create(beside path: String) throws(FileError) -> (path: String, fd: Int32) {
-        var template = Array((path + ".XXXXXX").utf8CString)
-        let fd = mkstemp(&template)
-        guard fd >= 0 else { throw FileError("create a temporary file beside", path, .last) }
-        _ = fcntl(fd, F_SETFD, FD_CLOEXEC)
-        return (String(cString: template), fd)
     }
 
     /// Writes all of the bytes; `path` is for the error.

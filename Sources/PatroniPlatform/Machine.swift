@@ -52,9 +52,9 @@ package enum Machine {
     package static func isTerminal(_ descriptor: Int32) -> Bool { isatty(descriptor) == 1 }
 
     /// Finds a program as the shell does: a path with a slash is taken as it is, a name is looked for in PATH.
-    package static func findProgram(_ name: String) -> String? {
+    package static func findProgram(_ name: String, searchPath: String? = nil) -> String? {
         if name.contains("/") { return access(name, X_OK) == 0 ? name : nil }
-        let path = EnvironmentVariables.value("PATH") ?? "/usr/local/bin:/usr/bin:/bin"
+        let path = searchPath ?? EnvironmentVariables.value("PATH") ?? "/usr/local/bin:/usr/bin:/bin"
         for directory in path.split(separator: ":") {
             let candidate = "\(directory)/\(name)"
             if access(candidate, X_OK) == 0 { return candidate }

@@ -63,7 +63,7 @@ extension IntegrationTests {
                 """,
             ]
             for (name, text) in scripts {
-                try DurableFile.write("\(cluster.folder)/\(name)", "#!/bin/sh -e\n\(text)\n", mode: 0o755)
+                try AtomicFile.write("\(cluster.folder)/\(name)", "#!/bin/sh -e\n\(text)\n", mode: 0o755)
             }
             var options = ClusterOptions()
             options.bootstrap = [

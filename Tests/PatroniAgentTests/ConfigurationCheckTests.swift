@@ -18,7 +18,7 @@ import Testing
         let (programs, data) = (folder + "/bin", folder + "/data")
         try FileTree.create(programs)
         for name in ["pg_ctl", "initdb", "pg_controldata", "pg_basebackup", "postgres", "pg_isready"] {
-            try DurableFile.write(
+            try AtomicFile.write(
                 "\(programs)/\(name)", "#!/bin/sh\necho 'postgres (PostgreSQL) 15.3 (Debian)'\n", mode: 0o755)
         }
         try await body(programs, data)
@@ -46,10 +46,10 @@ import Testing
 
             try FileTree.create(data)
             #expect(await check(settings) == [])
-            try DurableFile.write(data + "/stray", "")
+            try AtomicFile.write(data + "/stray", "")
             let prefix = "postgresql.data_dir \(data) didn't pass validation: "
             #expect(await check(settings) == [prefix + "doesn't look like a valid data directory"])
-            try DurableFile.write(data + "/PG_VERSION", "14\n")
+            try AtomicFile.write(data + "/PG_VERSION", "14\n")
             #expect(
                 await check(settings) == [
                     prefix + "data dir for the cluster is not empty, but doesn't contain \"pg_wal\" directory"
@@ -60,7 +60,7 @@ import Testing
                     prefix + "data_dir directory postgresql version (14) doesn't match with 'postgres --version' output"
                         + " (15)"
                 ])
-            try DurableFile.write(data + "/PG_VERSION", "15\n")
+            try AtomicFile.write(data + "/PG_VERSION", "15\n")
             #expect(await check(settings) == [])
 
             try DurableFile.remove(programs + "/initdb")

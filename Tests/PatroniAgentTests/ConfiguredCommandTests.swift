@@ -71,7 +71,7 @@ import Testing
         try #require(isCreated)
         let directory = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         defer { try? FileTree.remove(directory) }
-        try DurableFile.write(directory + "/script", text, mode: 0o755)
+        try AtomicFile.write(directory + "/script", text, mode: 0o755)
         let found = try findings(postgres: ["pre_promote": .string(directory + "/script")])
         #expect(found.map(\.verdict) == [isUsable ? .good : .bad])
     }

@@ -65,7 +65,7 @@ struct OwnPostgres {
             symlink("\(installed)/\(name)", "\(directory)/\(name)")
         }
         let script = "case \"$*\" in *--config-file=*) sleep 2;; esac\nexec \(installed)/postgres \"$@\"\n"
-        try DurableFile.write(directory + "/postgres", "#!/bin/sh\n" + script, mode: 0o755)
+        try AtomicFile.write(directory + "/postgres", "#!/bin/sh\n" + script, mode: 0o755)
         return directory
     }
 

@@ -55,7 +55,7 @@ import Testing
             touch \(lab.directory)/data/asked
             while [ ! -e \(lab.directory)/data/go ]; do sleep 0.1; done
             """
-        try DurableFile.write(lab.directory + "/script", script, mode: 0o755)
+        try AtomicFile.write(lab.directory + "/script", script, mode: 0o755)
         var bootstrap = BootstrapSettings()
         bootstrap.method = "restored"
         bootstrap.methods = [
@@ -68,7 +68,7 @@ import Testing
         settings.parameters["work_mem"] = "5MB"
         await lab.database.apply(settings, cluster: ClusterSettings(), force: true)
         #expect(try FileReading.text(access).contains("samehost"))
-        try DurableFile.write("\(lab.directory)/data/go", "")
+        try AtomicFile.write("\(lab.directory)/data/go", "")
         try await making
         #expect(try !FileReading.text(access).contains("samehost"))
         #expect(try FileReading.text("\(lab.directory)/data/postgresql.conf").contains("work_mem = '5MB'"))

@@ -16,7 +16,7 @@ import Testing
         init(_ files: [String: String]) throws {
             var template = Array("/tmp/patroni-sources-XXXXXX".utf8CString)
             path = String(cString: try #require(mkdtemp(&template)))
-            for (name, text) in files { try DurableFile.write("\(path)/\(name)", text) }
+            for (name, text) in files { try AtomicFile.write("\(path)/\(name)", text) }
         }
 
         deinit { try? FileTree.remove(path) }

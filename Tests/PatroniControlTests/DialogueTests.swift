@@ -176,8 +176,8 @@ private final class ClusterOnPaper: Sendable {
 
     @Test func `a new configuration comes first, then a patch, then single values`() async throws {
         let cluster = try await ClusterOnPaper(["ttl": 30, "loop_wait": 10])
-        try DurableFile.write(cluster.folder + "/new", "{ttl: 40, retry_timeout: 5}")
-        try DurableFile.write(cluster.folder + "/patch", "{ttl: 50, loop_wait: 3}")
+        try AtomicFile.write(cluster.folder + "/new", "{ttl: 40, retry_timeout: 5}")
+        try AtomicFile.write(cluster.folder + "/patch", "{ttl: 50, loop_wait: 3}")
         let run = await cluster.run(
             [
                 "edit-config", "-q", "--force", "-s", "loop_wait=4", "--apply", cluster.folder + "/patch", "--replace",

@@ -13,7 +13,7 @@ import Testing
 
     private func write(_ path: String, scope: String) throws {
         try FileTree.create(DurableFile.directory(of: root + path))
-        try DurableFile.write(root + path, "scope: \(scope)\nembedded: {path: \(root)/store}\n")
+        try AtomicFile.write(root + path, "scope: \(scope)\nembedded: {path: \(root)/store}\n")
     }
 
     private func list(_ options: [String] = [], _ environment: [String: String] = [:]) async -> String {

@@ -31,7 +31,7 @@ final class ConsulAgent: Sendable {
             ports { http = \(ports[0]) server = \(ports[1]) serf_lan = \(ports[2]) serf_wan = -1 dns = -1 grpc = -1 }
             \(token.map { "acl { enabled = true default_policy = \"deny\" tokens { master = \"\($0)\" } }" } ?? "")
             """
-        try DurableFile.write("\(root)/settings.hcl", settings + "\n", mode: 0o600)
+        try AtomicFile.write("\(root)/settings.hcl", settings + "\n", mode: 0o600)
         try process.start(
             """
             \(program) agent -server -bootstrap-expect 1 -data-dir \(root)/data -bind 127.0.0.1 -client 127.0.0.1 \

@@ -67,7 +67,7 @@ final class KubernetesBench: Sendable {
     private func writeKubeconfig(_ name: String, _ text: String, _ address: Endpoint) throws {
         let through = text.split(separator: "https://\(address)", omittingEmptySubsequences: false)
             .joined(separator: "https://127.0.0.1:\(relay.port)")
-        try DurableFile.write("\(directory)/\(name)", through)
+        try AtomicFile.write("\(directory)/\(name)", through)
     }
 
     /// What a store of this member finds in its environment.

@@ -197,8 +197,8 @@ import Testing
     @Test func `of several kubeconfig files some may be missing`() throws {
         let folder = try temporaryDirectory("kubeconfig")
         defer { try? FileTree.remove(folder) }
-        try DurableFile.write("\(folder)/one", Self.first)
-        try DurableFile.write("\(folder)/two", Self.second)
+        try AtomicFile.write("\(folder)/one", Self.first)
+        try AtomicFile.write("\(folder)/two", Self.second)
         var settings = KubernetesSettings(labels: [])
         settings.context = "x"
         let found = try KubernetesAccess.find(

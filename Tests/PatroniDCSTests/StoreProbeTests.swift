@@ -19,7 +19,7 @@ import Testing
         _ change: (inout KubernetesSettings) -> Void = { _ in }
     ) async throws -> StoreProbe.Rights {
         let file = "\(server.folder)/kubeconfig"
-        try DurableFile.write(file, server.kubeconfig(of: "patronidemo-0"))
+        try AtomicFile.write(file, server.kubeconfig(of: "patronidemo-0"))
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
         settings.context = "test"
         settings.namespace = server.namespace

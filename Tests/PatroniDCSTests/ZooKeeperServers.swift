@@ -34,8 +34,8 @@ final class ZooKeeperServers: Sendable {
         for (number, endpoint) in endpoints.enumerated() {
             let directory = directory(number)
             mkdir(directory, 0o700)
-            try DurableFile.write("\(directory)/myid", "\(number + 1)\n", mode: 0o600)
-            try DurableFile.write(
+            try AtomicFile.write("\(directory)/myid", "\(number + 1)\n", mode: 0o600)
+            try AtomicFile.write(
                 "\(directory)/settings.cfg",
                 """
                 tickTime=100
@@ -59,7 +59,7 @@ final class ZooKeeperServers: Sendable {
         guard let certificates else { return "clientPort=\(endpoint.port)\nclientPortAddress=127.0.0.1" }
         let folder = certificates.directory
         let both = try ["server.crt", "server.key"].map { try FileReading.text("\(folder)/\($0)") }.joined()
-        try DurableFile.write("\(folder)/server.pem", both, mode: 0o600)
+        try AtomicFile.write("\(folder)/server.pem", both, mode: 0o600)
         return """
             secureClientPort=\(endpoint.port)
             secureClientPortAddress=127.0.0.1

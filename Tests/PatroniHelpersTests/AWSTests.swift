@@ -75,7 +75,7 @@ final class Folder {
     /// Writes a program and returns its path.
     func script(_ name: String, _ text: String) throws -> String {
         let file = "\(path)/\(name)"
-        try DurableFile.write(file, "#!/bin/bash\n\(text)\n", mode: 0o755)
+        try AtomicFile.write(file, "#!/bin/bash\n\(text)\n", mode: 0o755)
         return file
     }
 }

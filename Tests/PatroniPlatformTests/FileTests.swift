@@ -11,8 +11,8 @@ import Testing
     init() throws { directory = try TemporaryDirectory() }
 
     @Test func `a file is replaced whole, with its mode, and nothing else is left`() throws {
-        try DurableFile.write(path + "/a", "old", mode: 0o644)
-        try DurableFile.write(path + "/a", "new", mode: 0o600)
+        try AtomicFile.write(path + "/a", "old", mode: 0o644)
+        try AtomicFile.write(path + "/a", "new", mode: 0o600)
         #expect(try FileReading.text(path + "/a") == "new")
         #expect(try FileReading.names(in: path) == ["a"])
         var info = stat()
@@ -24,11 +24,11 @@ import Testing
         let error = #expect(throws: FileError.self) { try FileReading.text(path + "/none") }
         #expect(error?.description == "could not open \(path)/none: No such file or directory")
         #expect(error?.isNotFound == true)
-        #expect(throws: FileError.self) { try DurableFile.write(path + "/none/a", "x") }
+        #expect(throws: FileError.self) { try AtomicFile.write(path + "/none/a", "x") }
     }
 
     @Test func `reading is bounded`() throws {
-        try DurableFile.write(path + "/a", [UInt8](repeating: 65, count: 1000))
+        try AtomicFile.write(path + "/a", [UInt8](repeating: 65, count: 1000))
         #expect(try FileReading.bytes(path + "/a", limit: 1000).count == 1000)
         let error = #expect(throws: FileError.self) { try FileReading.bytes(path + "/a", limit: 999) }
         #expect(error?.cause == .largerThan(999))
@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test func `a part of a file is read wherever it lies`() throws {
-        try DurableFile.write(path + "/a", Array(0..<100))
+        try AtomicFile.write(path + "/a", Array(0..<100))
         #expect(try FileReading.part(of: path + "/a", from: 10, count: 3) == [10, 11, 12])
         #expect(try FileReading.part(of: path + "/a", from: 98, count: 3) == [98, 99])
         #expect(try FileReading.part(of: path + "/a", from: 200, count: 3).isEmpty)
@@ -44,9 +44,9 @@ import Testing
 
     @Test func `removing a tree never leaves it through a link`() throws {
         try FileTree.create(path + "/outside/deep")
-        try DurableFile.write(path + "/outside/kept", "x")
+        try AtomicFile.write(path + "/outside/kept", "x")
         try FileTree.create(path + "/tree/a/b")
-        try DurableFile.write(path + "/tree/a/b/file", "x")
+        try AtomicFile.write(path + "/tree/a/b/file", "x")
         #expect(symlink(path + "/outside", path + "/tree/a/link") == 0)
         #expect(symlink(path + "/nowhere", path + "/tree/dangling") == 0)
         try FileTree.empty(path + "/tree")
@@ -61,22 +61,22 @@ import Testing
         let file = path + "/note"
         let page = String(repeating: "x", count: 4096)
         for text in ["first", "other", "a longer one", "", "short", page + "1", page + "2", "last"] {
-            try PassingFile.write(file, text)
+            try AtomicFile.write(file, text, policy: .unsynced)
             #expect(try FileReading.text(file) == text)
         }
         #expect(try FileReading.names(in: path) == ["note"])
         for makeLink in [link, symlink] {
-            try DurableFile.write(path + "/copy", "kept")
+            try AtomicFile.write(path + "/copy", "kept")
             try DurableFile.remove(file)
             #expect(makeLink(path + "/copy", file) == 0)
-            try PassingFile.write(file, "news")
+            try AtomicFile.write(file, "news", policy: .unsynced)
             #expect(try FileReading.text(file) == "news")
             #expect(try FileReading.text(path + "/copy") == "kept")
         }
     }
 
     @Test func `kinds and links are told apart`() throws {
-        try DurableFile.write(path + "/file", "")
+        try AtomicFile.write(path + "/file", "")
         #expect(symlink("file", path + "/link") == 0)
         #expect(try FileReading.kind(path) == .directory)
         #expect(try FileReading.kind(path + "/link") == .file)

@@ -17,8 +17,8 @@ import Testing
 
         try GroupAccess.createDirectory(data + "/slot")
         try GroupAccess.createFile(data + "/slot/state")
-        try PassingFile.write(data + "/lease", "old")
-        try PassingFile.write(data + "/lease", "new", mode: GroupAccess.fileMode(in: data))
+        try AtomicFile.write(data + "/lease", "old", policy: .unsynced)
+        try AtomicFile.write(data + "/lease", "new", mode: GroupAccess.fileMode(in: data), policy: .unsynced)
         #expect(try FileOwnership.of(data + "/slot")?.mode == directoryMode)
         #expect(try FileOwnership.of(data + "/slot/state")?.mode == fileMode)
         #expect(try FileOwnership.of(data + "/lease")?.mode == fileMode)

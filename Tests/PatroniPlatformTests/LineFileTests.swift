@@ -46,7 +46,7 @@ import Testing
 
     @Test func `a torn line stays alone`() throws {
         try withFile { file, path, _ in
-            try DurableFile.write(path, "whole\nto")
+            try AtomicFile.write(path, "whole\nto")
             put(file, "next", "last")
             let text2 = try FileReading.text(path)
             #expect(text2 == "whole\nto\nnext\nlast\n")
@@ -125,7 +125,7 @@ import Testing
 
     @Test func `the end of a file is read, however long it is`() throws {
         try withFile { _, path, _ in
-            try DurableFile.write(path, String(repeating: "0123456789", count: 1000))
+            try AtomicFile.write(path, String(repeating: "0123456789", count: 1000))
             let text5 = try FileReading.end(of: path, atMost: 5)
             #expect(text5 == Array("56789".utf8))
             let text6 = try FileReading.end(of: path, atMost: 20_000)

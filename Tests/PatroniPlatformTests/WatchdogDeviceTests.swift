@@ -37,7 +37,7 @@ import Testing
     @Test func `a file that is no watchdog is not written to`() throws {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/notes"
-        try DurableFile.write(path, "precious")
+        try AtomicFile.write(path, "precious")
         let error = #expect(throws: FileError.self) { try WatchdogDevice(opening: path, as: .linux) }
         #expect(error?.description == "could not find out about \(path): Inappropriate ioctl for device")
         #expect(try FileReading.text(path) == "precious")

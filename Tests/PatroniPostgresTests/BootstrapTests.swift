@@ -18,7 +18,7 @@ import Testing
             var settings = BootstrapSettings()
             settings.initdb = [ToolOption("data-checksums"), ToolOption("no-sync"), ToolOption("encoding", "'UTF8'")]
             let hook = member.directory + "/hook"
-            try DurableFile.write(
+            try AtomicFile.write(
                 hook,
                 "#!/bin/sh\necho \"$1|$2\" > \(member.directory)/hooked\ncat $PGPASSFILE >> \(member.directory)/hooked",
                 mode: 0o755)
@@ -93,7 +93,7 @@ import Testing
             try await source.value("CREATE TABLE kept AS SELECT 1 AS id")
             try await source.stop()
             let script = member.directory + "/restore"
-            try DurableFile.write(
+            try AtomicFile.write(
                 script,
                 """
                 #!/bin/sh
@@ -165,8 +165,8 @@ import Testing
         for path in ["data/base", "data/pg_tblspc", "wal", "space/PG_15_202209061", "space/other"] {
             try FileTree.create("\(root)/\(path)")
         }
-        try DurableFile.write("\(root)/wal/000000010000000000000001", "x")
-        try DurableFile.write("\(root)/space/other/mine", "x")
+        try AtomicFile.write("\(root)/wal/000000010000000000000001", "x")
+        try AtomicFile.write("\(root)/space/other/mine", "x")
         #expect(symlink("\(root)/wal", "\(root)/data/pg_wal") == 0)
         #expect(symlink("\(root)/space", "\(root)/data/pg_tblspc/16384") == 0)
         return (root, "\(root)/data")

@@ -23,7 +23,7 @@ private func layOut(_ entries: [String]) throws -> String {
             try FileTree.create(String(path.dropLast()))
         } else {
             try FileTree.create(DurableFile.directory(of: path))
-            try DurableFile.write(path, path.hasSuffix("PG_VERSION") ? "15\n" : "x")
+            try AtomicFile.write(path, path.hasSuffix("PG_VERSION") ? "15\n" : "x")
         }
     }
     return root
@@ -68,7 +68,7 @@ private func layOut(_ entries: [String]) throws -> String {
         let data = "\(root)/data"
         #expect(UnfinishedCopy.isIn(data))
         let script = "sh -c '\(command.replacing("DATA", with: data))"
-        try DurableFile.write("\(root)/restore", script)
+        try AtomicFile.write("\(root)/restore", script)
         let restore = try DetachedProcess.start("/bin/sh", ["\(root)/restore"], environment: ["PATH": "/usr/bin:/bin"])
         try await eventually("the restore runs") { !UnfinishedCopy.isIn(data) }
         kill(-restore.pid, SIGKILL)
@@ -140,7 +140,7 @@ private struct BrieflySleepingTime: TimeSource {
             // The first attempt ends as a lost connection ends it: with a file in the tablespace, and a clean data directory.
             let script = two.directory + "/pg_basebackup"
             let left = "\(here)/PG_\(InstalledServer.version)_1/5"
-            try DurableFile.write(
+            try AtomicFile.write(
                 script,
                 """
                 #!/bin/sh

@@ -24,7 +24,7 @@ import Testing
             try await member.bootstrap()
             let file = member.directory + "/values.conf"
             let include = "include \(ConfigurationText.quoted(file))\n"
-            try DurableFile.write(member.server.files.baseConfiguration, include, mode: 0o644)
+            try AtomicFile.write(member.server.files.baseConfiguration, include, mode: 0o644)
             for text in Self.texts + ["a\r\nb"] {
                 #expect(bytes(try await member.value("SELECT \(SQLQuoting.literal(text))")) == bytes(text))
                 let column = "SELECT json_object_keys(to_json(t)) FROM (SELECT 1 AS \(SQLQuoting.identifier(text))) t"
@@ -39,7 +39,7 @@ import Testing
                 try await member.value(
                     "ALTER SYSTEM SET synchronous_standby_names = \(SQLQuoting.literal(names.escaping(["\n": " "])))")
 
-                try DurableFile.write(file, ConfigurationText.setting("app.text", text), mode: 0o644)
+                try AtomicFile.write(file, ConfigurationText.setting("app.text", text), mode: 0o644)
                 let setting = try await member.value("SELECT setting FROM pg_file_settings WHERE name = 'app.text'")
                 #expect(bytes(setting) == bytes(text))
             }
@@ -53,7 +53,7 @@ import Testing
             for name in Self.texts + ["all", "+group", "@file", "Mixed"] {
                 var settings = member.server.settings
                 settings.superuser.username = name
-                try DurableFile.write(
+                try AtomicFile.write(
                     member.server.files.hostBasedAuthentication, HostBasedAuthentication.trust(settings), mode: 0o644)
                 let rules = try await member.value(
                     "SELECT count(*) FROM pg_hba_file_rules WHERE user_name = ARRAY[\(SQLQuoting.literal(name))]")
@@ -85,7 +85,7 @@ import Testing
         try await withMembers(member) {
             let files = member.server.files
             try FileTree.create(files.data)
-            try DurableFile.write(files.automaticConfiguration, "work_mem = 64\r\nprimary_conninfo = 'host=x'\r\n")
+            try AtomicFile.write(files.automaticConfiguration, "work_mem = 64\r\nprimary_conninfo = 'host=x'\r\n")
             #expect(try ServerFileWriter(files: files).stripAutomaticConfiguration())
             #expect(try FileReading.text(files.automaticConfiguration) == "work_mem = 64\r\n")
         }

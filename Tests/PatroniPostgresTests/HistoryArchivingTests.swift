@@ -94,7 +94,7 @@ import Testing
             try await new.clone(from: old)
             let (path, other) = ("\(archive)/00000002.history", "1\t0/2000000\tanother promotion\n")
             try await promote(new, after: old, leavingOutUntil: 2) {
-                try DurableFile.write(path, other)
+                try AtomicFile.write(path, other)
                 giveToServer(path)
             }
             var archiving = try await archiving(new)
@@ -119,8 +119,8 @@ import Testing
         defer { try? FileTree.remove(data) }
         try FileTree.create(data + "/pg_wal/archive_status")
         for name in [history, segment] {
-            try DurableFile.write("\(data)/pg_wal/\(name)", "x")
-            try DurableFile.write("\(data)/pg_wal/archive_status/\(name).ready", "")
+            try AtomicFile.write("\(data)/pg_wal/\(name)", "x")
+            try AtomicFile.write("\(data)/pg_wal/archive_status/\(name).ready", "")
         }
         let settings = PostgresSettings(
             listenAddresses: "", port: 0, connectAddress: Endpoint(host: "", port: 0), dataDirectory: data, passfile: ""

@@ -190,7 +190,7 @@ import Testing
             let path = server.data + "/global/pg_control"
             var bytes = try FileReading.bytes(path)
             bytes[40] ^= 1
-            try await offPool { [bytes] () throws(FileError) in try DurableFile.write(path, bytes) }
+            try await offPool { [bytes] () throws(FileError) in try AtomicFile.write(path, bytes) }
             guard case .unreadable = await server.control.inspect(by: soon()) else {
                 Issue.record("the checksum is wrong")
                 return

@@ -224,7 +224,7 @@ import Testing
             #expect(truncated.transactions.count < 40)
             #expect(truncated.script.contains("-- INCOMPLETE: the kept WAL is damaged or truncated"))
 
-            try DurableFile.write("\(folder)/lost.json", "{")
+            try AtomicFile.write("\(folder)/lost.json", "{")
             let kept = KeptTails(data: "", wal: "", directory: DurableFile.directory(of: folder))
             #expect(kept.unreadable(member: "old").map(\.fork) == [tail.fork])
         }

@@ -100,7 +100,7 @@ import Testing
             // The executable part must run even if the output is incomplete.
             let failure = try await replay.run()
             if failure != nil, let path = getenv("PATRONI_LOST_SCRIPT") {
-                try DurableFile.write(String(cString: path), replay.script)
+                try AtomicFile.write(String(cString: path), replay.script)
             }
             try #require(failure == nil, "seeds \(seeds)")
             for (seed, round) in zip(seeds, rounds) {

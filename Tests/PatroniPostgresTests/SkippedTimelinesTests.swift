@@ -15,7 +15,7 @@ import Testing
             try SkippedTimelines.write([Timeline(4), Timeline(5)], leaving: Timeline(3), in: wal)
             #expect(names == ["00000003.history", "00000004.history", "00000005.history"])
             #expect(ready.isEmpty, "the archive must not get them before the new timeline's own")
-            try DurableFile.write(wal + "/archive_status/00000004.history.ready", "")
+            try AtomicFile.write(wal + "/archive_status/00000004.history.ready", "")
             #expect(HistoryFile.newest(in: wal)?.timeline == Timeline(3), "nobody can follow the others")
             #expect(try SkippedTimelines.removeUnused(in: wal) == [Timeline(5), Timeline(4)])
             #expect(names == ["00000003.history"])
@@ -26,7 +26,7 @@ import Testing
     @Test func `after the promotion they stay, for who comes from an older timeline`() throws {
         try withFolder {
             try SkippedTimelines.write([Timeline(4)], leaving: Timeline(3), in: wal)
-            try DurableFile.write(wal + "/00000005.history", "3\t0/5000000\tno recovery target specified\n")
+            try AtomicFile.write(wal + "/00000005.history", "3\t0/5000000\tno recovery target specified\n")
             #expect(HistoryFile.newest(in: wal)?.timeline == Timeline(5))
             #expect(try SkippedTimelines.removeUnused(in: wal).isEmpty)
             #expect(names == ["00000003.history", "00000004.history", "00000005.history"])
@@ -40,7 +40,7 @@ import Testing
     private func withFolder(_ body: () throws -> Void) throws {
         defer { try? FileTree.remove(wal) }
         #expect(mkdir(wal, 0o700) == 0 && mkdir(wal + "/archive_status", 0o700) == 0)
-        try DurableFile.write(wal + "/00000003.history", "2\t0/3000000\tno recovery target specified\n")
+        try AtomicFile.write(wal + "/00000003.history", "2\t0/3000000\tno recovery target specified\n")
         try body()
     }
 }

@@ -76,7 +76,7 @@ final class TestServer: Sendable {
 
     /// Writes a file that belongs to the server's user. Off the pool: fsync takes long on a busy disk.
     func write(_ path: String, _ text: String) async throws {
-        try await offPool { () throws(FileError) in try DurableFile.write(path, text) }
+        try await offPool { () throws(FileError) in try AtomicFile.write(path, text) }
         if geteuid() == 0, let user = SystemUser.named("postgres") { _ = chown(path, user.id, gid_t.max) }
     }
 

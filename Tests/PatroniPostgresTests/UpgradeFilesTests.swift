@@ -25,7 +25,7 @@ import Testing
     private func write(_ files: [String: String], in root: FilePath) throws {
         for (name, text) in files {
             try FileTree.create(root.appending(name).removingLastComponent().string)
-            try DurableFile.write(root.appending(name).string, text)
+            try AtomicFile.write(root.appending(name).string, text)
         }
     }
 

@@ -14,8 +14,8 @@ import Testing
         let folder = "\(FileManager.default.temporaryDirectory.path)/commands-\(UUID())"
         defer { try? FileTree.remove(folder) }
         try FileTree.create(folder + "/join")
-        for file in ["init", "join/patroni.yml"] { try DurableFile.write("\(folder)/\(file)", "scope: shop\n") }
-        try DurableFile.write(folder + "/token", "patroni join 10.0.0.1 --token K1\n")
+        for file in ["init", "join/patroni.yml"] { try AtomicFile.write("\(folder)/\(file)", "scope: shop\n") }
+        try AtomicFile.write(folder + "/token", "patroni join 10.0.0.1 --token K1\n")
         func isCommand(_ line: String) -> Bool {
             MachineProgram(line.split(separator: " ").map(String.init), in: folder) != nil
         }

@@ -18,7 +18,7 @@ import Testing
             template.withUnsafeMutableBufferPointer { $0.baseAddress.flatMap(mkdtemp).map { String(cString: $0) } })
         defer { try? FileTree.remove(root) }
         try FileTree.create(root + "/usr/bin")
-        for program in programs { try DurableFile.write("\(root)/usr/bin/\(program)", "") }
+        for program in programs { try AtomicFile.write("\(root)/usr/bin/\(program)", "") }
         let distribution = Distribution(root: root)
         #expect(distribution.postgresHome == home)
         #expect(distribution.hint(toInstall: .postgres(version: 17)).contains(command))

@@ -26,8 +26,8 @@ import Testing
         let postgres = Machine.isSuperuser ? tools.running(as: "postgres") : tools
         let tree = settings(node.layout)
         try FileTree.create(root + "/server")
-        try DurableFile.write(root + "/server/hba", (tree["postgresql"]?["pg_hba"]).words.joined(separator: "\n"))
-        try DurableFile.write(root + "/server/identity", try OwnedFile.read(node.layout.memberIdentity))
+        try AtomicFile.write(root + "/server/hba", (tree["postgresql"]?["pg_hba"]).words.joined(separator: "\n"))
+        try AtomicFile.write(root + "/server/identity", try OwnedFile.read(node.layout.memberIdentity))
         chmod(root, 0o755)
         if Machine.isSuperuser { try await tools.run(["chown", "-R", "postgres", root + "/server"]) }
         try await postgres.run([bin + "/initdb", "-N", "-U", "postgres", "-D", data])

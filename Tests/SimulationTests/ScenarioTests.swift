@@ -26,7 +26,7 @@ import Testing
             }
             precondition(code == 0, "no thread for a scenario")
         }
-        if getenv("UPDATE_SCENARIOS") != nil { return try DurableFile.write(path, told, mode: 0o644) }
+        if getenv("UPDATE_SCENARIOS") != nil { return try AtomicFile.write(path, told, mode: 0o644) }
         #expect(told == text, "\(scenario.question): the answer has changed; read it, then UPDATE_SCENARIOS=1")
     }
 }

@@ -84,6 +84,6 @@ struct ConfigurationDraft {
                 if !FileReading.exists(folder), mkdir(folder, 0o755) != 0 { throw FileError("make", folder, .last) }
             }
         }
-        try DurableFile.write(path, text, mode: 0o600)
+        try AtomicFile.write(path, text, mode: 0o600)
     }
 }

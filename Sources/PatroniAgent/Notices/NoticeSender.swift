@@ -26,7 +26,6 @@ final class NoticeSender: Notifier {
     private let state: Mutex<State>
     private let scope: String
     private let me: MemberName
-    private let programs = PostgresPrograms(binDirectory: "")
     private let time: any TimeSource
     private let log: Logger
 
@@ -121,8 +120,8 @@ final class NoticeSender: Notifier {
         guard let words = CommandWords(command) else { return .refused("can't make out the words of: \(command)") }
         let arguments = words.arguments + [notice.event.rawValue, notice.member.text, scope, notice.text]
         do throws(ProgramError) {
-            let result = try await programs.run(
-                words.executable, arguments, output: .inherited, by: time.now + .seconds(60))
+            let result = try await ProgramRun([words.executable] + arguments, output: .inherited)
+                .result(by: time.now + .seconds(60))
             return result.isSuccess ? .delivered : .failed("it ended with \(result.ending)")
         } catch {
             return .failed("\(error)")

@@ -29,7 +29,8 @@ extension RealHost {
                     try DurableFile.remove(path)
                     return note == nil
                 }
-                try PassingFile.write(path, note.text(boot: boot), mode: GroupAccess.fileMode(in: directory))
+                try AtomicFile.write(
+                    path, note.text(boot: boot), mode: GroupAccess.fileMode(in: directory), policy: .unsynced)
             } catch { return false }
             return true
         }

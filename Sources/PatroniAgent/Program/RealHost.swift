@@ -33,7 +33,7 @@ struct RealHost: AgentHost {
     /// A dead disk must not hold up the turn.
     private func write(_ path: String, _ text: String, by deadline: Moment, time: any TimeSource) async -> String? {
         let result = await offPool(by: deadline, time: time) { () -> String? in
-            do throws(FileError) { try DurableFile.write(path, text, mode: GroupAccess.fileMode(for: path)) } catch {
+            do throws(FileError) { try AtomicFile.write(path, text, mode: GroupAccess.fileMode(for: path)) } catch {
                 return "\(error)"
             }
             return nil

@@ -32,7 +32,7 @@ package struct ProgramsNote: Sendable, Hashable {
         // After a second upgrade the configuration may still name the programs from before the first one.
         let last = read(dataDirectory)
         let configured = last?.folder == current ? last?.configured ?? current : current
-        try DurableFile.write(
+        try AtomicFile.write(
             path(dataDirectory), ProgramsNote(configured: configured, folder: folder).text, mode: 0o644)
     }
 

@@ -98,7 +98,7 @@ struct DrillCommand: ControlCommand {
         let text =
             path.hasSuffix(".json") ? JSON.object(result.json).text(.spaced) : result.lines.joined(separator: "\n")
         do throws(FileError) {
-            try await offPool { () throws(FileError) in try DurableFile.write(path, text + "\n", mode: 0o644) }
+            try await offPool { () throws(FileError) in try AtomicFile.write(path, text + "\n", mode: 0o644) }
         } catch {
             throw .failed("the report could not be kept: \(error)")
         }

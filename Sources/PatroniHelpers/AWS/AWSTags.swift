@@ -2,7 +2,6 @@
 
 import Logging
 import PatroniPlatform
-import PatroniPostgres
 import PatroniSupport
 
 struct AWSTags: Sendable {
@@ -56,8 +55,7 @@ struct AWSTags: Sendable {
         while true {
             let result: ProgramResult
             do throws(ProgramError) {
-                result = try await PostgresPrograms(binDirectory: "").run(
-                    program, ["ec2", "--region", instance.region] + arguments, by: end)
+                result = try await ProgramRun([program, "ec2", "--region", instance.region] + arguments).result(by: end)
             } catch { throw .program(error) }
             if result.isSuccess { return result.output }
             // Wrong arguments or missing credentials: another try would fail the same way.

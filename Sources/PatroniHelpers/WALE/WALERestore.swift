@@ -15,7 +15,6 @@ struct WALERestore {
     let options: WALERestoreCommand
     let logger: Logger
     let time: SystemTime
-    private let programs = PostgresPrograms(binDirectory: "")
 
     /// The arguments of `envdir` up to WAL-E's own command.
     private var words: [String] {
@@ -29,8 +28,8 @@ struct WALERestore {
         }
         let list: String
         do throws(ProgramError) {
-            let result = try await programs.run(
-                "envdir", words + ["backup-list", "--detail", "LATEST"], by: .distantFuture)
+            let result = try await ProgramRun(["envdir"] + words + ["backup-list", "--detail", "LATEST"])
+                .result(by: .distantFuture)
             guard result.isSuccess else {
                 logger.error("WAL-E can't tell its latest backup: \(result.complaint)")
                 return Self.later
@@ -86,8 +85,9 @@ struct WALERestore {
     private func fetch() async -> Int32 {
         let status: Int32
         do throws(ProgramError) {
-            let result = try await programs.run(
-                "envdir", words + ["backup-fetch", options.datadir, "LATEST"], output: .inherited, by: .distantFuture)
+            let result = try await ProgramRun(
+                ["envdir"] + words + ["backup-fetch", options.datadir, "LATEST"], output: .inherited
+            ).result(by: .distantFuture)
             switch result.ending {
             case .exited(let code): status = code
             case .signalled(let signal): status = 128 + signal

@@ -27,7 +27,7 @@ struct CopyRecord: Sendable, Hashable {
 
     func write(_ data: String) throws(FileError) {
         let lines = folders.filter { !$0.path.unicodeScalars.contains("\n") }.map { "\($0.kind.rawValue) \($0.path)\n" }
-        try DurableFile.write(Self.path(data), Self.header + lines.joined())
+        try AtomicFile.write(Self.path(data), Self.header + lines.joined())
     }
 
     static func remove(_ data: String) throws(FileError) { try DurableFile.remove(path(data)) }

@@ -115,7 +115,7 @@ package enum DataDirectoryRemoval {
         let isEmpty = try FileReading.names(in: path).allSatisfy { $0.hasPrefix(".") }
         if isEmpty || FileReading.exists(mark) { return }
         try GroupAccess.createDirectory("\(path)/global")
-        try DurableFile.write(mark, "", mode: GroupAccess.fileMode(for: mark))
+        try AtomicFile.write(mark, "", mode: GroupAccess.fileMode(for: mark))
     }
 
     /// Brings the control file back: a directory that could not be removed may still be whole.

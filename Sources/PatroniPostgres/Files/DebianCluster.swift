@@ -27,9 +27,10 @@ package struct DebianCluster: Sendable, Equatable {
     package static func owning(_ dataDirectory: String, root: FilePath = defaultRoot) async -> [DebianCluster] {
         var found: [DebianCluster] = []
         for (version, name) in await offPool({ registered(in: root) }) {
-            let result = try? await PostgresPrograms(binDirectory: "").run(
-                "perl", ["-MPgCommon", "-e", script, "--", version, name],
-                environment: ["PG_CLUSTER_CONF_ROOT": root.string], by: SystemTime().now + .seconds(30))
+            let result = try? await ProgramRun(
+                ["perl", "-MPgCommon", "-e", script, "--", version, name],
+                environment: ["PG_CLUSTER_CONF_ROOT": root.string]
+            ).result(by: SystemTime().now + .seconds(30))
             let fields = (result?.isSuccess == true ? result?.output ?? "" : "")
                 .split(separator: "\0", omittingEmptySubsequences: false).map(String.init)
             let data = fields.first.flatMap { $0.isEmpty ? nil : $0 } ?? "/var/lib/postgresql/\(version)/\(name)"

@@ -21,14 +21,14 @@ struct ServerFileWriter: Sendable {
         if let current = try? FileReading.bytes(path, limit: Self.limit), current.elementsEqual(text.utf8) {
             if Self.permissions(path) == wanted { return false }
         }
-        try DurableFile.write(path, text, mode: wanted)
+        try AtomicFile.write(path, text, mode: wanted)
         giveToOwner(path)
         return true
     }
 
     func create(_ path: String) throws(FileError) -> Bool {
         if FileReading.exists(path) { return false }
-        try DurableFile.write(path, "", mode: mode(of: path))
+        try AtomicFile.write(path, "", mode: mode(of: path))
         giveToOwner(path)
         return true
     }
@@ -43,7 +43,7 @@ struct ServerFileWriter: Sendable {
         let bytes = try FileReading.bytes(path, limit: Self.limit)
         let target = FileReading.realPath(target) ?? target
         if let current = try? FileReading.bytes(target, limit: Self.limit), current == bytes { return }
-        try DurableFile.write(target, bytes, mode: mode(of: target))
+        try AtomicFile.write(target, bytes, mode: mode(of: target))
         giveToOwner(target)
     }
 

@@ -26,9 +26,9 @@ struct KeptTables: Sendable {
 
     /// - Parameter keepsLegacy: Leaves an existing `tables.json` as it is.
     func write(in folder: String, keepsLegacy: Bool = false) throws(FileError) {
-        if !keepsLegacy { try DurableFile.write("\(folder)/\(Self.legacyFile)", legacy.text() + "\n") }
+        if !keepsLegacy { try AtomicFile.write("\(folder)/\(Self.legacyFile)", legacy.text() + "\n") }
         let json = (try? JSON(encoding: catalog)) ?? .null
-        try DurableFile.write("\(folder)/\(Self.catalogFile)", json.text() + "\n")
+        try AtomicFile.write("\(folder)/\(Self.catalogFile)", json.text() + "\n")
     }
 
     private mutating func addLegacy(_ table: JSON) {

@@ -101,7 +101,7 @@ struct KeptTails: Sendable {
                 try FileCopy.make("\(temporary)/\(file.name)", from: "\(wal)/\(file.name)", first: file.count)
             }
             if !files.isEmpty { try tables?.write(in: temporary) }
-            try DurableFile.write("\(temporary)/\(Self.record)", tail.json.text(.spaced) + "\n")
+            try AtomicFile.write("\(temporary)/\(Self.record)", tail.json.text(.spaced) + "\n")
             try FileTree.remove(folder)
             try DurableFile.move(temporary, to: folder)
         } catch {
@@ -114,7 +114,7 @@ struct KeptTails: Sendable {
     /// Replaces what is known of a tail whose WAL is there.
     static func rewrite(_ tail: LostTail, _ tables: KeptTables, in folder: String) throws(FileError) {
         try tables.write(in: folder)
-        try DurableFile.write("\(folder)/\(record)", tail.json.text(.spaced) + "\n")
+        try AtomicFile.write("\(folder)/\(record)", tail.json.text(.spaced) + "\n")
     }
 
     // MARK: limits
@@ -141,7 +141,7 @@ struct KeptTails: Sendable {
                 var tail = tail
                 tail.folder = nil
                 tail.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
-                try DurableFile.write("\(folder)/\(Self.record)", tail.json.text(.spaced) + "\n")
+                try AtomicFile.write("\(folder)/\(Self.record)", tail.json.text(.spaced) + "\n")
                 for name in try FileReading.names(in: folder) where name != Self.record {
                     try FileTree.remove("\(folder)/\(name)")
                 }

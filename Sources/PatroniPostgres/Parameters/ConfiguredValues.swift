@@ -1,5 +1,6 @@
 // What PostgreSQL's own program says about settings, with the server running or not.
 
+import PatroniPlatform
 import PatroniSupport
 
 /// How files of WAL get into the archive.

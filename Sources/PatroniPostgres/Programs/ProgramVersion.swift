@@ -1,5 +1,6 @@
 // Which PostgreSQL the installed programs belong to.
 
+import PatroniPlatform
 import PatroniSupport
 
 extension PostgresPrograms {

@@ -20,7 +20,7 @@ enum SkippedTimelines {
         for timeline in timelines {
             let path = HistoryFile.path(of: timeline, in: wal)
             if FileReading.exists(path) { continue }
-            try DurableFile.write(path, "\(own)\t0/1\t\(reason)\n", mode: GroupAccess.fileMode(in: wal))
+            try AtomicFile.write(path, "\(own)\t0/1\t\(reason)\n", mode: GroupAccess.fileMode(in: wal))
         }
     }
 

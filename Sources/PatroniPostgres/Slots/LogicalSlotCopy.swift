@@ -86,7 +86,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
             let temporary = place + ".tmp"
             try FileTree.remove(temporary)
             try GroupAccess.createDirectory(temporary)
-            try DurableFile.write(temporary + "/state", slot.state, mode: GroupAccess.fileMode(in: temporary))
+            try AtomicFile.write(temporary + "/state", slot.state, mode: GroupAccess.fileMode(in: temporary))
             try FileTree.remove(place)
             try DurableFile.move(temporary, to: place)
         }

@@ -124,7 +124,7 @@ struct Conversion: Sendable {
         let (workspace, report) = (layout.workspace.path, layout.report)
         try FileTree.remove(report.string)
         try FileTree.create(report.string)
-        try DurableFile.write(report.appending("pg_upgrade.log").string, output)
+        try AtomicFile.write(report.appending("pg_upgrade.log").string, output)
         for name in try FileReading.names(in: workspace.string) where name.hasSuffix(".sql") {
             try DurableFile.move(workspace.appending(name).string, to: report.appending(name).string)
         }

@@ -43,7 +43,7 @@ struct ConvertedDatabase: Sendable, Hashable {
             "bin_dir": .string(programs), "retired": .init(retired?.string), "wal_dir": .init(walDirectory?.string),
             "disposal": .init(disposal?.rawValue),
         ]
-        try DurableFile.write(Self.marker(layout).string, json.text())
+        try AtomicFile.write(Self.marker(layout).string, json.text())
         try DurableFile.syncDirectory(layout.data.removingLastComponent().string)
     }
 

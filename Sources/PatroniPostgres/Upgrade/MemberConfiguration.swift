@@ -74,7 +74,7 @@ struct MemberConfiguration: Sendable {
             data: directory, programs: programs, version: version, workspace: workspace, controlled: controlled,
             preservesArchiveQueue: directory == layout.data)
         try await withFiles { () throws(FileError) in
-            try DurableFile.write(workspace.path.appending(isolated.configurationName).string, file.text)
+            try AtomicFile.write(workspace.path.appending(isolated.configurationName).string, file.text)
         }
         return (isolated, file.warnings)
     }

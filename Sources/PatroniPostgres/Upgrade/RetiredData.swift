@@ -33,7 +33,7 @@ struct RetiredData: Sendable, Hashable {
     static func record(_ retired: RetiredData?, in layout: UpgradeLayout) throws(FileError) {
         guard let retired else { return try DurableFile.remove(file(layout)) }
         let json: JSONObject = ["path": .string(retired.path.string), "disposal": .string(retired.disposal.rawValue)]
-        try DurableFile.write(file(layout), json.text())
+        try AtomicFile.write(file(layout), json.text())
     }
 
     /// Refuses while a server is running on the old data.

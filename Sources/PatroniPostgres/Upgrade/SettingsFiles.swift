@@ -54,7 +54,7 @@ struct SettingsFiles: Sendable {
                 return Array(isDisabled ? "# not in this version: ".utf8 : "".utf8) + line
             }
             let mode = try FileOwnership.of(path.string)?.mode ?? 0o600
-            try DurableFile.write(path.string, lines.joined(separator: [0x0A]), mode: mode)
+            try AtomicFile.write(path.string, lines.joined(separator: [0x0A]), mode: mode)
             disabled.formUnion(present)
         }
         return disabled

@@ -16,7 +16,7 @@ struct StagedTablespaces: Sendable {
 
     /// Records the directories and returns pg_basebackup's options.
     func begin(_ tablespaces: [(source: String, local: String)]) throws(FileError) -> [String] {
-        try DurableFile.write(record.string, tablespaces.map(\.local).joined(separator: "\0"))
+        try AtomicFile.write(record.string, tablespaces.map(\.local).joined(separator: "\0"))
         func escaped(_ path: String) -> String {
             String(decoding: path.utf8.flatMap { $0 == UInt8(ascii: "=") ? [0x5C, $0] : [$0] }, as: UTF8.self)
         }

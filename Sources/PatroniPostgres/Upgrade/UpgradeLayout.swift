@@ -27,9 +27,7 @@ struct UpgradeLayout: Sendable, Hashable {
 
     private init(data: FilePath) { (configured, self.data) = (data, data) }
 
-    func sibling(_ suffix: String) -> FilePath {
-        data.removingLastComponent().appending((data.lastComponent?.string ?? "") + suffix)
-    }
+    func sibling(_ suffix: String) -> FilePath { FilePath(DurableFile.sibling(of: data.string, suffix: suffix)) }
 
     var workspace: UpgradeWorkspace { UpgradeWorkspace(path: sibling(".upgrade")) }
 
@@ -160,7 +158,7 @@ extension UpgradeLayout {
 
     private func probeWrite(beside file: FilePath) throws(FileError) {
         let probe = file.string + ".probe"
-        try DurableFile.write(probe, "")
+        try AtomicFile.write(probe, "")
         try DurableFile.remove(probe)
     }
 }

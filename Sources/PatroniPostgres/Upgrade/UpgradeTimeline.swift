@@ -59,11 +59,11 @@ struct UpgradeTimeline: Sendable {
             (HistoryFile.read(timeline, in: oldWAL.string)?.history.rows ?? [])
             + [TimelineHistory.Row(endOf: timeline, at: end, byUpgradeTo: version)]
         let mode = (try FileOwnership.of(new.string)?.mode ?? 0o700) & 0o640
-        try DurableFile.write(
+        try AtomicFile.write(
             HistoryFile.path(of: number, in: newWAL.string),
             rows.map { "\($0.timeline)\t\($0.switchpoint)\t\($0.reason)\n" }.joined(), mode: mode)
         guard facts.isArchiving else { return }
-        try DurableFile.write(
+        try AtomicFile.write(
             HistoryMark.ready.path(number, in: newWAL.appending("archive_status").string), "", mode: mode)
     }
 

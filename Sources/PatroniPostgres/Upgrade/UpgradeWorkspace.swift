@@ -25,7 +25,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
     /// Blocking.
     func create() throws(FileError) {
         try FileTree.create(path.string)
-        try DurableFile.write(path.appending(Self.localAccess).string, "local all all trust\n")
+        try AtomicFile.write(path.appending(Self.localAccess).string, "local all all trust\n")
         // A socket path has at most 107 bytes, and libpq takes a comma for a separator.
         guard path.length > 90 || path.string.utf8.contains(0x2C), socketDirectory == path else { return }
         var template = Array((Self.temporaryPrefix + "XXXXXX").utf8CString)

@@ -13,18 +13,10 @@ enum OwnedFile {
 
     /// The temporary name is always the same, so a repeated command takes away what a killed one has left.
     static func write(_ path: String, _ text: String, for readers: Readers) throws(MachineFailure) {
-        let temporary = path + ".new"
-        unlink(temporary)
-        let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw failure("create", temporary) }
-        defer {
-            close(descriptor)
-            unlink(temporary)
+        let (mode, group) = try permissions(for: readers)
+        try MachineFailure.catching {
+            try AtomicFile.write(path, text, mode: mode & 0o666, policy: .restartable(group: group))
         }
-        try grant(descriptor, temporary, to: readers, isFolder: false)
-        try MachineFailure.catching { try DurableFile.append(ArraySlice(text.utf8), to: descriptor, temporary) }
-        guard fsync(descriptor) == 0 else { throw failure("flush", temporary) }
-        try MachineFailure.catching { try DurableFile.move(temporary, to: path) }
     }
 
     static func folder(_ path: String, for readers: Readers) throws(MachineFailure) {
@@ -32,7 +24,9 @@ enum OwnedFile {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure("open", path) }
         defer { close(descriptor) }
-        try grant(descriptor, path, to: readers, isFolder: true)
+        let (mode, group) = try permissions(for: readers)
+        if let group, fchown(descriptor, geteuid(), group) != 0 { throw failure("hand over", path) }
+        guard fchmod(descriptor, mode) == 0 else { throw failure("set the mode of", path) }
     }
 
     /// A folder that `user` owns.
@@ -57,19 +51,13 @@ enum OwnedFile {
         !FileReading.exists(folder) || (try? FileReading.names(in: folder))?.isEmpty == true
     }
 
-    private static func grant(
-        _ descriptor: Int32, _ path: String, to readers: Readers, isFolder: Bool
-    ) throws(MachineFailure) {
-        var mode: mode_t
+    /// Returns the mode of a directory for these readers. A file gets the same mode without the execute bits.
+    private static func permissions(for readers: Readers) throws(MachineFailure) -> (mode: mode_t, group: gid_t?) {
         switch readers {
-        case .owner: mode = 0o700
-        case .all: mode = 0o755
-        case .group(let user):
-            mode = 0o750
-            guard fchown(descriptor, geteuid(), try account(user).group) == 0 else { throw failure("hand over", path) }
+        case .owner: (0o700, nil)
+        case .all: (0o755, nil)
+        case .group(let user): (0o750, try account(user).group)
         }
-        if !isFolder { mode &= 0o666 }
-        guard fchmod(descriptor, mode) == 0 else { throw failure("set the mode of", path) }
     }
 
     private static func account(_ name: String) throws(MachineFailure) -> (user: uid_t, group: gid_t) {

@@ -1,7 +1,6 @@
 // Runs the programs that do a step's work: openssl, etcdctl, systemctl, initdb.
 
 import PatroniPlatform
-import PatroniPostgres
 import PatroniSupport
 
 struct Tools: Sendable {
@@ -40,12 +39,9 @@ struct Tools: Sendable {
     private func result(_ words: [String], input: String?, within limit: Duration) async throws(MachineFailure)
         -> ProgramResult
     {
-        var programs = PostgresPrograms(binDirectory: "")
-        programs.prefix = prefix
         do throws(ProgramError) {
-            return try await programs.run(
-                words.first ?? "", Array(words.dropFirst()), environment: ["LC_ALL": "C"], input: input,
-                by: SystemTime().now + limit)
+            return try await ProgramRun(prefix + words, environment: ["LC_ALL": "C"], input: input)
+                .result(by: SystemTime().now + limit)
         } catch { throw MachineFailure("\(words.first ?? ""): \(error)") }
     }
 }

@@ -37,7 +37,7 @@ struct MutationTable {
     /// Replaces the table's old results.
     func write(_ results: [MutationResult]) throws {
         let table = ([Self.head] + results.map(\.row)).joined(separator: "\n")
-        try DurableFile.write(path, before + table + "\n" + after, mode: 0o644)
+        try AtomicFile.write(path, before + table + "\n" + after, mode: 0o644)
     }
 
     private static let head = """

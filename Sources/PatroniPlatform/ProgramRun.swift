@@ -1,10 +1,9 @@
 // One run of a program, in a session of its own so that nothing of it can be left behind.
 
 import Glibc
-import PatroniPlatform
 import PatroniSupport
 
-struct ProgramRun: Sendable {
+package struct ProgramRun: Sendable {
     /// How long SIGTERM may take before SIGKILL (HA-164).
     static let grace = Duration.seconds(10)
 
@@ -16,9 +15,18 @@ struct ProgramRun: Sendable {
     let input: String?
     let output: ProgramOutput
 
-    private var executable: String { words[0] }
+    private var executable: String { words.first ?? "" }
 
-    func result(by deadline: Moment) async throws(ProgramError) -> ProgramResult {
+    /// `words` is the executable followed by its arguments. `environment` is added to the environment of this process.
+    package init(
+        _ words: [String], environment: [String: String] = [:], input: String? = nil, output: ProgramOutput = .captured
+    ) {
+        (self.words, self.environment, self.input, self.output) = (words, environment, input, output)
+    }
+
+    /// Runs the program until it exits, the deadline passes or the task is cancelled. In the last two cases the program and its
+    /// descendants receive SIGTERM, and SIGKILL 10 seconds later (HA-164).
+    package func result(by deadline: Moment) async throws(ProgramError) -> ProgramResult {
         // A cancelled task starts nothing: begun and ended at once, pg_rewind would leave half a database.
         if Task.isCancelled { throw .cancelled(executable: executable) }
         guard let pipes = ProgramPipes(input: input, output: output) else {
@@ -80,8 +88,13 @@ struct ProgramRun: Sendable {
 
 extension ProgramResult.Ending {
     /// As waitpid(2) gives it.
-    init(waitStatus: Int32) {
+    package init(waitStatus: Int32) {
         let signal = waitStatus & 0x7f
         self = signal == 0 ? .exited(waitStatus >> 8 & 0xff) : .signalled(signal)
     }
+}
+
+extension Moment {
+    /// A deadline that never comes: for work that only a cancellation ends.
+    package static let distantFuture = Moment(nanoseconds: .max / 2)
 }

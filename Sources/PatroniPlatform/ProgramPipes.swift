@@ -1,7 +1,6 @@
 // What goes into a program and what comes out of it, on one thread that waits for all of it.
 
 import Glibc
-import PatroniPlatform
 
 /// The pipes of one run. Everything is read, and the beginning is kept.
 final class ProgramPipes: Sendable {

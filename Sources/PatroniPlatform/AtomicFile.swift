@@ -1,0 +1,88 @@
+// Replaces a file so that a reader finds the old contents or the new ones. Blocking: call it off the cooperative pool.
+
+import Glibc
+
+/// Writes a temporary file in the directory of the destination and renames it.
+package enum AtomicFile {
+    /// Determines the name of the temporary file and whether the result survives a power failure.
+    package enum Policy: Sendable, Hashable {
+        /// Flushes the file and its directory. The temporary name is unique, so concurrent writers are safe.
+        case durable
+        /// Flushes like `durable`, but uses a fixed temporary name, so that a repeated command removes the temporary file of a
+        /// command that was killed. If `group` is not nil, the file is assigned to that group before it has any contents.
+        case restartable(group: UInt32?)
+        /// Flushes nothing. This policy suits files that are written often and have no meaning after the host has crashed.
+        case unsynced
+    }
+
+    package static func write(
+        _ path: String, _ text: String, mode: UInt32 = 0o600, policy: Policy = .durable
+    ) throws(FileError) {
+        try write(path, text.utf8, mode: mode, policy: policy)
+    }
+
+    /// Replaces the file. The file gets `mode` regardless of the umask.
+    package static func write(
+        _ path: String, _ contents: some Sequence<UInt8>, mode: UInt32 = 0o600, policy: Policy = .durable
+    ) throws(FileError) {
+        let bytes = Array(contents)
+        if policy == .unsynced, overwrite(path, with: bytes, mode: mode) { return }
+        let (temporary, fd) = try create(beside: path, mode: mode, policy: policy)
+        do throws(FileError) {
+            defer { close(fd) }
+            if case .restartable(let group?) = policy, fchown(fd, geteuid(), group) != 0 {
+                throw FileError("hand over", temporary, .last)
+            }
+            // An unsynced file must also be writable on a file system that has no modes.
+            if fchmod(fd, mode) != 0, policy != .unsynced { throw FileError("set the mode of", temporary, .last) }
+            try DurableFile.append(bytes[...], to: fd, temporary)
+            if policy != .unsynced, fsync(fd) != 0 { throw FileError("flush", temporary, .last) }
+            guard rename(temporary, path) == 0 else {
+                if case .restartable = policy { throw FileError("rename", temporary, .last) }
+                throw FileError("replace", path, .last)
+            }
+        } catch {
+            unlink(temporary)
+            throw error
+        }
+        if policy != .unsynced { try DurableFile.syncDirectory(DurableFile.directory(of: path)) }
+    }
+
+    private static func create(
+        beside path: String, mode: UInt32, policy: Policy
+    ) throws(FileError) -> (path: String, fd: Int32) {
+        let temporary = path + ".new"
+        let fd: Int32
+        switch policy {
+        case .durable:
+            var template = Array((path + ".XXXXXX").utf8CString)
+            fd = mkstemp(&template)
+            guard fd >= 0 else { throw FileError("create a temporary file beside", path, .last) }
+            _ = fcntl(fd, F_SETFD, FD_CLOEXEC)
+            return (String(cString: template), fd)
+        case .restartable:
+            unlink(temporary)
+            fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        case .unsynced:
+            fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode)
+        }
+        guard fd >= 0 else { throw FileError("create", temporary, .last) }
+        return (temporary, fd)
+    }
+
+    /// Writes contents of unchanged length in place, because ext4 writes to the disk when a rename replaces a file.
+    ///
+    /// Linux interrupts a killed writer only between pages, so the contents must fit into one page. A file with a second hard
+    /// link is not overwritten, so that a linked copy of the directory keeps its own contents.
+    private static func overwrite(_ path: String, with bytes: [UInt8], mode: UInt32) -> Bool {
+        let fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
+        guard fd >= 0 else { return false }
+        defer { close(fd) }
+        var file = stat()
+        guard fstat(fd, &file) == 0, file.st_size == bytes.count, file.st_nlink == 1, bytes.count <= 4096 else {
+            return false
+        }
+        if file.st_mode & 0o777 != mode { _ = fchmod(fd, mode) }
+        return Glibc.write(fd, bytes, bytes.count) == bytes.count
+    }
+}

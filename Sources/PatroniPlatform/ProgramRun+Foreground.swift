@@ -1,0 +1,45 @@
+// Runs an interactive program, such as an editor or a pager, on the terminal of this process.
+
+import Glibc
+
+extension ProgramRun {
+    /// Runs a program without a deadline and returns its exit code, or the negated number of the signal that killed it.
+    ///
+    /// The program shares the session, the descriptors and the signal settings of this process, so that it can use the terminal.
+    /// `environment` is its complete environment, and `input` replaces its standard input.
+    package static func runInForeground(
+        _ executable: String, _ arguments: [String], environment: [String: String], input: String? = nil
+    ) async throws(Errno) -> Int32 {
+        // `errno` belongs to the thread that runs the program, so the error is read there.
+        try await offPool { () throws(Errno) in try spawnAndWait(executable, arguments, environment, input: input) }
+    }
+
+    private static func spawnAndWait(
+        _ executable: String, _ arguments: [String], _ environment: [String: String], input: String?
+    ) throws(Errno) -> Int32 {
+        var actions = posix_spawn_file_actions_t()
+        posix_spawn_file_actions_init(&actions)
+        defer { posix_spawn_file_actions_destroy(&actions) }
+        let pipe = input == nil ? nil : Pipe()
+        if input != nil, pipe == nil { throw .last }
+        if let pipe { posix_spawn_file_actions_adddup2(&actions, pipe.reading.descriptor, STDIN_FILENO) }
+        var child = pid_t()
+        let code = DetachedProcess.withCStrings([executable] + arguments) { arguments in
+            DetachedProcess.withCStrings(DetachedProcess.assignments(environment)) {
+                posix_spawnp(&child, executable, &actions, nil, arguments, $0)
+            }
+        }
+        if let input, let pipe {
+            pipe.reading.close()
+            if code == 0 { Output.write(input, to: pipe.writing.descriptor) }
+            pipe.writing.close()
+        }
+        if code != 0 { throw Errno(code) }
+        var status: Int32 = 0
+        while waitpid(child, &status, 0) < 0, errno == EINTR {}
+        return switch ProgramResult.Ending(waitStatus: status) {
+        case .exited(let code): code
+        case .signalled(let signal): -signal
+        }
+    }
+}
