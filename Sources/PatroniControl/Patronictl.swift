@@ -18,13 +18,13 @@ struct Patronictl: ParsableCommand {
             WhyCommand.self,
         ])
 
-    @Option(name: [.long, .customShort("c")], help: "Configuration file")
+    @Option(name: [.customLong("config-file"), .customShort("c")], help: "Configuration file")
     var configFile: String?
 
     @Option(name: [.customLong("dcs-url"), .customLong("dcs"), .customShort("d")], help: "The DCS connect url")
     var storeURL: String?
 
-    @Flag(name: [.long, .customShort("k")], help: "Allow connections to SSL sites without certs")
+    @Flag(name: [.customLong("insecure"), .customShort("k")], help: "Allow connections to SSL sites without certs")
     var insecure = false
 }
 

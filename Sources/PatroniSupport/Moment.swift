@@ -4,6 +4,8 @@
 package struct Moment: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     package let nanoseconds: Int64
 
+    private enum CodingKeys: String, CodingKey { case nanoseconds }
+
     package init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     package static func + (left: Moment, right: Duration) -> Moment {

@@ -5,6 +5,8 @@ package struct WallTime: Sendable, Hashable, Comparable, Codable {
     /// Microseconds since 1970-01-01 00:00:00 UTC.
     package let microseconds: Int64
 
+    private enum CodingKeys: String, CodingKey { case microseconds }
+
     package init(microseconds: Int64) { self.microseconds = microseconds }
     /// Clamps times that are more than about 290,000 years from 1970.
     package init(secondsSince1970: Int64) {

@@ -15,6 +15,10 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         package var relations: [Relation] = []
         package var types: [DataType] = []
 
+        private enum CodingKeys: String, CodingKey {
+            case oid, name, encoding, characters, classFile, unloggedTable, relations, types
+        }
+
         package init(oid: UInt32, name: String, encoding: String) {
             (self.oid, self.name, self.encoding) = (oid, name, encoding)
         }
@@ -48,6 +52,11 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         package var isDescending = false
         package var columns: [Column] = []
 
+        private enum CodingKeys: String, CodingKey {
+            case oid, name, kind, tablespace, file, block, offset, isUnchanged, isHeap, root, linkedRoots, isReferenced
+            case hasChildren, firesOnReplica, keyIsIdentity, isDescending, columns
+        }
+
         package init(oid: UInt32, name: String, tablespace: UInt32, file: UInt32) {
             (self.oid, self.root, self.name, self.tablespace, self.file) = (oid, oid, name, tablespace, file)
         }
@@ -70,6 +79,10 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         /// The value in rows that are older than the column, as text.
         package var missingValue: String?
 
+        private enum CodingKeys: String, CodingKey {
+            case name, type, length, alignment, isDropped, isGenerated, isIdentityAlways, isKey, missingValue
+        }
+
         package init(name: String, type: UInt32, length: Int, alignment: Int) {
             (self.name, self.type, self.length, self.alignment) = (name, type, length, alignment)
         }
@@ -84,6 +97,8 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         package struct Label: Sendable, Hashable, Codable {
             package var oid: UInt32
             package var text: String
+
+            private enum CodingKeys: String, CodingKey { case oid, text }
 
             package init(oid: UInt32, text: String) { (self.oid, self.text) = (oid, text) }
         }
@@ -101,6 +116,10 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         /// An enum label was added or renamed after the fork.
         package var hasNewLabels: Bool?
 
+        private enum CodingKeys: String, CodingKey {
+            case oid, name, kind, length, alignment, inner, array, labels, hasNewLabels
+        }
+
         package init(oid: UInt32, name: String, length: Int, alignment: Int) {
             (self.oid, self.name, self.length, self.alignment) = (oid, name, length, alignment)
         }
@@ -109,6 +128,8 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
     /// The new primary assigned only this transaction ID and later ones. Nil if it is unknown.
     package var forkXID: UInt32?
     package var databases: [Database] = []
+
+    private enum CodingKeys: String, CodingKey { case forkXID, databases }
 
     package init() {}
 }

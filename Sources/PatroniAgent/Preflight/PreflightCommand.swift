@@ -18,10 +18,10 @@ struct PreflightCommand: AsyncParsableCommand {
     @Argument(help: "The configuration file, or a directory of them, as patroni itself gets it.")
     var configfile: String?
 
-    @Flag(help: "Print one JSON document instead.")
+    @Flag(name: .customLong("json"), help: "Print one JSON document instead.")
     var json = false
 
-    @Option(help: "Seconds that the store may take in all.")
+    @Option(name: .customLong("timeout"), help: "Seconds that the store may take in all.")
     var timeout = 15
 
     func run() async throws {

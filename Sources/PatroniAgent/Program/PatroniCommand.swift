@@ -24,11 +24,11 @@ package struct PatroniCommand: AsyncParsableCommand {
         completion: .file(extensions: ["yml", "yaml"]))
     var configfile: String?
 
-    @Flag(help: "Check the configuration and end; status 0 when it is right.")
+    @Flag(name: .customLong("validate-config"), help: "Check the configuration and end; status 0 when it is right.")
     var validateConfig = false
 
     @Flag(
-        name: [.customShort("i"), .long],
+        name: [.customShort("i"), .customLong("ignore-listen-port")],
         help: "With --validate-config; ports in use are never held against a configuration.")
     var ignoreListenPort = false
 
@@ -37,13 +37,19 @@ package struct PatroniCommand: AsyncParsableCommand {
         help: "With --validate-config: print the local configuration, PATRONI_* variables included.")
     var printsConfiguration = false
 
-    @Flag(help: "Write a first configuration file, with #FIXME where only you know, and end.")
+    @Flag(
+        name: .customLong("generate-sample-config"),
+        help: "Write a first configuration file, with #FIXME where only you know, and end.")
     var generateSampleConfig = false
 
-    @Flag(help: "The same from a PostgreSQL server that runs here, so that it becomes the first member.")
+    @Flag(
+        name: .customLong("generate-config"),
+        help: "The same from a PostgreSQL server that runs here, so that it becomes the first member.")
     var generateConfig = false
 
-    @Option(help: "With --generate-config: how to log in to that server as a superuser, as key=value key=value.")
+    @Option(
+        name: .customLong("dsn"),
+        help: "With --generate-config: how to log in to that server as a superuser, as key=value key=value.")
     var dsn: String?
 
     package init() {}

@@ -17,10 +17,10 @@ struct ReplayCommand: ParsableCommand {
     @Argument(help: "The record: data_dir with .flight.jsonl behind it, unless flight_record.path says otherwise.")
     var file: String
 
-    @Flag(help: "Print only the verdict.")
+    @Flag(name: .customLong("quiet"), help: "Print only the verdict.")
     var quiet = false
 
-    @Flag(help: "Print one JSON document instead.")
+    @Flag(name: .customLong("json"), help: "Print one JSON document instead.")
     var json = false
 
     func run() throws {

@@ -12,6 +12,8 @@ package struct AgentInstance: Sendable, Hashable, Codable {
     /// Orders the agents of one name: the lowest value belongs to the original. It starts as the process's start time.
     package var since: WallTime
 
+    private enum CodingKeys: String, CodingKey { case id, origin, since }
+
     package init(id: String, origin: String, since: WallTime) {
         self.id = id
         self.origin = origin

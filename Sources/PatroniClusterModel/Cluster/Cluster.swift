@@ -9,6 +9,8 @@ package struct Leader: Sendable, Hashable, Codable {
     /// The lease or session the key hangs on, in the store's words; nil when the store has none.
     package var session: String?
 
+    private enum CodingKeys: String, CodingKey { case name, version, session }
+
     package init(name: MemberName, version: KeyVersion? = nil, session: String? = nil) {
         self.name = name
         self.version = version
@@ -26,6 +28,8 @@ package enum InitializeKey: Sendable, Hashable, Codable {
     /// The text is no system identifier.
     case invalid(String)
 
+    private enum CodingKeys: String, CodingKey { case absent, inProgress, done, invalid }
+
     package init(stored text: String?) {
         switch text {
         case nil: self = .absent
@@ -41,6 +45,8 @@ package enum InitializeKey: Sendable, Hashable, Codable {
 package struct StoredConfiguration: Sendable, Hashable, Codable {
     package var values: JSONObject
     package var version: KeyVersion
+
+    private enum CodingKeys: String, CodingKey { case values, version }
 
     package init(values: JSONObject, version: KeyVersion) {
         self.values = values
@@ -70,6 +76,11 @@ package struct Cluster: Sendable, Hashable {
         var claimedTimeline: Timeline?
         var upgrade: MajorUpgrade?
         var complaints: [String] = []
+
+        private enum CodingKeys: String, CodingKey {
+            case initialize, configuration, leader, status, members, failover, sync, successors, history, failsafe
+            case claimedTimeline, upgrade, complaints
+        }
     }
 
     /// Always exactly one element: a turn hands its cluster on dozens of times, and an array is copied only when it is changed.

@@ -1,7 +1,7 @@
 // Which cluster is meant, in every store.
 
 /// A cluster's name and where it stands.
-package struct ClusterID: Sendable, Hashable, Codable, CustomStringConvertible {
+package struct ClusterID: Sendable, Hashable, CustomStringConvertible {
     /// What the clusters of one store have in common; it may be empty.
     package var namespace: String
     package var scope: String

@@ -43,6 +43,14 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
     package var removeDataDirectoryOnRewindFailure = false
     package var removeDataDirectoryOnDivergedTimelines = false
 
+    private enum CodingKeys: String, CodingKey {
+        case ttl, loopWait, retryTimeout, maximumLagOnFailover, checkTimeline, primaryStartTimeout, primaryStopTimeout
+        case isPaused, synchronousMode, isSynchronousModeStrict, synchronousNodeCount, allowsSealedFailover, sealsAlways
+        case sealedFailoverSilence, maximumLagOnSyncNode, isFailsafeModeEnabled, primaryRaceBackoff, standbyCluster
+        case maximumHistoryRows, memberSlotsTTL, useSlots, usePgRewind, removeDataDirectoryOnRewindFailure
+        case removeDataDirectoryOnDivergedTimelines
+    }
+
     package init() {}
 
     /// How long before the end of its lease a primary begins to stop.

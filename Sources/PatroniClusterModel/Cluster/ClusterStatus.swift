@@ -8,6 +8,8 @@ package struct ClusterStatus: Sendable, Hashable, Codable {
     package var slots: [String: LSN]?
     package var retainedSlots: [String]?
 
+    private enum CodingKeys: String, CodingKey { case position, slots, retainedSlots }
+
     package init(position: LSN? = nil, slots: [String: LSN]? = nil, retainedSlots: [String]? = nil) {
         self.position = position
         self.slots = slots

@@ -10,6 +10,8 @@ package struct FailoverRequest: Sendable, Hashable, Codable {
     /// Nil when this process has just written the key.
     package var version: KeyVersion?
 
+    private enum CodingKeys: String, CodingKey { case leader, candidate, scheduledAt, version }
+
     package init(
         leader: MemberName?, candidate: MemberName?, scheduledAt: ScheduledTime? = nil, version: KeyVersion? = nil
     ) {

@@ -6,7 +6,7 @@ import PatroniSupport
 ///
 /// A member outside the map may not race (HA-092), and every member in it is asked (HA-213). So a primary has to ask all that
 /// the store *might* list: a write whose answer was lost counts as well as the last one that was confirmed.
-package struct FailsafeMap: Sendable, Hashable, Codable {
+package struct FailsafeMap: Sendable, Hashable {
     /// What the store is known to have said last.
     package private(set) var confirmed: [MemberName: String] = [:]
     /// Written, without an answer.

@@ -35,6 +35,8 @@ package struct SealingNotice: Sendable, Hashable, Codable {
     /// Published by the leader: the members that do not accept its heartbeats.
     package var unanswered: [MemberName]?
 
+    private enum CodingKeys: String, CodingKey { case missed, sealed, unanswered }
+
     package init(missed: MemberName? = nil, sealed: KeyVersion? = nil) {
         self.missed = missed
         self.sealed = sealed

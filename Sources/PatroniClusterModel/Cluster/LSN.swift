@@ -52,6 +52,8 @@ package struct LSN: Sendable, Hashable, Comparable, Codable, CustomStringConvert
 package struct ByteCount: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     package let bytes: Int64
 
+    private enum CodingKeys: String, CodingKey { case bytes }
+
     package static let zero = ByteCount(0)
     package init(_ bytes: Int64) { self.bytes = bytes }
     package static func < (left: ByteCount, right: ByteCount) -> Bool { left.bytes < right.bytes }
@@ -61,6 +63,8 @@ package struct ByteCount: Sendable, Hashable, Comparable, Codable, CustomStringC
 /// A timeline of PostgreSQL's history; 1 is the first.
 package struct Timeline: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     package let rawValue: UInt32
+
+    private enum CodingKeys: String, CodingKey { case rawValue }
 
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }
 

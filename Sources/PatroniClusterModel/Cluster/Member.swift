@@ -41,6 +41,12 @@ package struct Member: Sendable, Hashable, Codable {
     /// The agent's ``MajorUpgrade/protocolVersion``; nil for Patroni and older builds.
     package var upgradeProtocol: Int?
 
+    private enum CodingKeys: String, CodingKey {
+        case name, connectionURL, apiURL, state, role, version, proxyURL, awaitsCheckpoint, tags, pendingRestart
+        case pendingRestartReason, position, replayedPosition, receivedPosition, replicationState, timeline
+        case scheduledRestart, isPaused, guards, sealing, instance, contender, upgradeProtocol
+    }
+
     package init(name: MemberName) { self.name = name }
 
     package var isRunning: Bool { state == .running }
@@ -53,6 +59,8 @@ package struct Endpoint: Sendable, Hashable, Codable, CustomStringConvertible {
     package var host: String
     package var port: Int
     package var database: String?
+
+    private enum CodingKeys: String, CodingKey { case host, port, database }
 
     package init(host: String, port: Int, database: String? = nil) {
         self.host = host

@@ -44,6 +44,8 @@ package struct MemberName: Sendable, Hashable, Comparable, Codable, ExpressibleB
 package struct SystemIdentifier: Sendable, Hashable, Codable, CustomStringConvertible {
     package let text: String
 
+    private enum CodingKeys: String, CodingKey { case text }
+
     /// Nil when the text can't be a system identifier (HA-029).
     package init?(_ text: String) {
         guard text.utf8.count >= 10, text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else { return nil }
@@ -56,6 +58,9 @@ package struct SystemIdentifier: Sendable, Hashable, Codable, CustomStringConver
 /// The store's version of one key, only good for compare-and-swap with the same store.
 package struct KeyVersion: Sendable, Hashable, Codable, CustomStringConvertible {
     package let text: String
+
+    private enum CodingKeys: String, CodingKey { case text }
+
     package init(_ text: String) { self.text = text }
     package init(_ number: Int64) { text = String(number) }
     package var number: Int64? { Int64(text) }

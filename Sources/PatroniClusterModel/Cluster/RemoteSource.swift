@@ -18,6 +18,10 @@ package struct RemoteSource: Sendable, Hashable, Codable {
     /// Of the standby leader only (HA-225).
     package var recoveryMinApplyDelay: String?
 
+    private enum CodingKeys: String, CodingKey {
+        case hosts, ports, slotName, createReplicaMethods, restoreCommand, archiveCleanupCommand, recoveryMinApplyDelay
+    }
+
     /// Nil when the section makes no standby cluster.
     package init?(_ section: JSONObject) {
         func text(_ key: String) -> String? {

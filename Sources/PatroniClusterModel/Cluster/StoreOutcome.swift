@@ -17,6 +17,8 @@ package struct StoreFailure: Error, Sendable, Hashable, Codable, CustomStringCon
     /// One line for the operator: what was tried, at which address, what came back.
     package var explanation: String
 
+    private enum CodingKeys: String, CodingKey { case kind, explanation }
+
     package init(_ kind: Kind, _ explanation: String) {
         self.kind = kind
         self.explanation = explanation
@@ -33,6 +35,8 @@ package enum WriteOutcome: Sendable, Hashable, Codable {
     case conflict
     /// No answer: the write may have landed or not.
     case unknown(StoreFailure)
+
+    private enum CodingKeys: String, CodingKey { case written, conflict, unknown }
 
     package var isWritten: Bool { if case .written = self { true } else { false } }
     package var isUnknown: Bool { if case .unknown = self { true } else { false } }
@@ -67,4 +71,6 @@ package enum LeaderKeyOutcome: Sendable, Hashable, Codable {
     case lostTo(MemberName?)
     /// No answer: this member may have the key or not.
     case unknown(StoreFailure)
+
+    private enum CodingKeys: String, CodingKey { case held, lostTo, unknown }
 }

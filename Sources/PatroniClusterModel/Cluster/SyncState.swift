@@ -9,6 +9,8 @@ package struct SyncState: Sendable, Hashable, Codable {
     package var standbys: [MemberName]
     package var version: KeyVersion?
 
+    private enum CodingKeys: String, CodingKey { case leader, quorum, standbys, version }
+
     package static let none = SyncState(leader: nil, quorum: 0, standbys: [], version: nil)
 
     package init(leader: MemberName?, quorum: Int = 0, standbys: [MemberName], version: KeyVersion? = nil) {

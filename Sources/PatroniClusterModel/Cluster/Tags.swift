@@ -6,6 +6,8 @@ import PatroniSupport
 package struct Tags: Sendable, Hashable, Codable {
     package var values: JSONObject
 
+    private enum CodingKeys: String, CodingKey { case values }
+
     package init(_ values: JSONObject = JSONObject()) { self.values = values }
 
     private func flag(_ key: String) -> Bool? {

@@ -20,6 +20,8 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package let silence: Duration
     package var version: KeyVersion?
 
+    private enum CodingKeys: String, CodingKey { case key, leader, standbys, quorum, silence, version }
+
     package static let noSuccessors = TakeoverList(of: nil, [], after: Heartbeat.promise)
 
     package init(_ sync: SyncState) {

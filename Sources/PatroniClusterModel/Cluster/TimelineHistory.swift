@@ -14,6 +14,8 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
         package var time: String?
         package var newLeader: MemberName?
 
+        private enum CodingKeys: String, CodingKey { case timeline, switchpoint, reason, time, newLeader }
+
         package init(
             timeline: Timeline, switchpoint: LSN, reason: String, time: String? = nil, newLeader: MemberName? = nil
         ) {
@@ -26,6 +28,8 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     }
 
     package var rows: [Row]
+
+    private enum CodingKeys: String, CodingKey { case rows }
 
     package init(rows: [Row]) { self.rows = rows }
 

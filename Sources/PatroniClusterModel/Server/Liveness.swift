@@ -8,6 +8,9 @@ package enum Liveness: Sendable, Hashable, Codable {
     case noSign
     /// The most recent sign of life.
     case seen(SignOfLife, at: Moment)
+
+    private enum CodingKeys: String, CodingKey { case noSign, seen }
+    private enum SeenCodingKeys: String, CodingKey { case _0, at }
 }
 
 package enum SignOfLife: String, Sendable, Hashable, Codable {

@@ -18,6 +18,8 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
     /// In the words of PostgreSQL, or of libpq.
     package var words: String
 
+    private enum CodingKeys: String, CodingKey { case cause, words }
+
     package init(_ cause: Cause, _ words: String) {
         self.cause = cause
         self.words = words

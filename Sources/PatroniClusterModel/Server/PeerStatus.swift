@@ -7,6 +7,8 @@ package struct PeerStatus: Sendable, Hashable, Codable {
     package var name: MemberName
     package var answer: PeerAnswer?
 
+    private enum CodingKeys: String, CodingKey { case name, answer }
+
     package init(name: MemberName, answer: PeerAnswer?) {
         self.name = name
         self.answer = answer
@@ -30,6 +32,11 @@ package struct PeerAnswer: Sendable, Hashable, Codable {
     package var systemIdentifier: SystemIdentifier?
     /// The leader that the member allows to continue in failsafe mode. Patroni and older builds do not report it.
     package var failsafeLeader: MemberName?
+
+    private enum CodingKeys: String, CodingKey {
+        case isInRecovery, position, timeline, tags, hasWatchdogFailed, dcsLastSeen, isReceiving, systemIdentifier
+        case failsafeLeader
+    }
 
     package init(
         isInRecovery: Bool, position: LSN?, timeline: Timeline?, tags: Tags = Tags(), hasWatchdogFailed: Bool = false,

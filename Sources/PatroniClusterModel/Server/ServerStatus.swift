@@ -11,6 +11,8 @@ package enum DataDirectory: Sendable, Hashable, Codable {
     /// There are files, but no system identifier could be read (HA-029).
     case unreadable(String)
     case holds(ControlData)
+
+    private enum CodingKeys: String, CodingKey { case empty, inaccessible, unreadable, holds }
 }
 
 /// What `pg_controldata` says.
@@ -24,6 +26,10 @@ package struct ControlData: Sendable, Hashable, Codable {
     package var minimumRecoveryTimeline: Timeline?
     /// wal_log_hints or data checksums are on: pg_rewind can work.
     package var allowsRewind: Bool
+
+    private enum CodingKeys: String, CodingKey {
+        case systemIdentifier, state, timeline, checkpoint, minimumRecoveryEnd, minimumRecoveryTimeline, allowsRewind
+    }
 
     package init(
         systemIdentifier: SystemIdentifier, state: ControlState, timeline: Timeline? = nil, checkpoint: LSN? = nil,
@@ -76,6 +82,8 @@ package enum ServerStatus: Sendable, Hashable, Codable {
     /// A postmaster that did not answer within its deadline: busy, hung or its disk is gone.
     case unresponsive(String)
 
+    private enum CodingKeys: String, CodingKey { case stopped, starting, running, unresponsive }
+
     package var running: RunningServer? { if case .running(let server) = self { server } else { nil } }
     package var hasPostmaster: Bool { self != .stopped }
     package var isPrimary: Bool { running?.isPrimary ?? false }
@@ -87,6 +95,9 @@ package struct RunningServer: Sendable, Hashable, Codable {
         /// Not in recovery: a primary that accepts writes up to `position`.
         case primary(position: LSN)
         case standby(StandbyProgress)
+
+        private enum CodingKeys: String, CodingKey { case primary, standby }
+        private enum PrimaryCodingKeys: String, CodingKey { case position }
     }
 
     package var recovery: Recovery
@@ -96,6 +107,8 @@ package struct RunningServer: Sendable, Hashable, Codable {
     package var postmasterStart: WallTime?
     /// PostgreSQL answers, but refuses this agent's login: the other values come from elsewhere.
     package var refusal: LoginRefusal?
+
+    private enum CodingKeys: String, CodingKey { case recovery, timeline, version, postmasterStart, refusal }
 
     package init(recovery: Recovery, timeline: Timeline?, version: Int, postmasterStart: WallTime? = nil) {
         self.recovery = recovery
@@ -133,6 +146,11 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     /// The end of the WAL in `pg_wal`, if that is beyond `replayed`. After a restart PostgreSQL reports no received LSN
     /// until it has replayed this WAL, although it has already confirmed it to the primary.
     package var endOfLocalWAL: LSN?
+
+    private enum CodingKeys: String, CodingKey {
+        case received, replayed, replicationState, upstream, isReplayPaused, replayedTimestamp, latestUpstreamEnd
+        case endOfLocalWAL
+    }
 
     package init(
         received: LSN?, replayed: LSN, replicationState: String? = nil, upstream: Endpoint? = nil,

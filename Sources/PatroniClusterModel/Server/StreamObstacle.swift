@@ -7,6 +7,8 @@ package enum StreamObstacle: Sendable, Hashable, Codable, CustomStringConvertibl
     /// The upstream has removed the WAL that this standby needs next.
     case logRemoved(String)
 
+    private enum CodingKeys: String, CodingKey { case refused, logRemoved }
+
     package var description: String {
         switch self {
         case .refused(let why): why

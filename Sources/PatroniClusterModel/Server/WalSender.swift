@@ -1,7 +1,7 @@
 // The standbys that stream from this member's PostgreSQL.
 
 /// One connected WAL receiver, as `pg_stat_replication` shows it (API-077).
-package struct WalSender: Sendable, Hashable, Codable {
+package struct WalSender: Sendable, Hashable {
     package var pid: Int32
     package var user: String?
     package var applicationName: String

@@ -44,6 +44,10 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     /// What the operator has to do after the upgrade.
     package var advice: [String]?
 
+    private enum CodingKeys: String, CodingKey {
+        case version, programs, step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
+    }
+
     /// Agents publish this in their member keys. Those of version 1 published nothing: they convert without a rehearsal, and
     /// delete their old data at once.
     package static let protocolVersion = 2

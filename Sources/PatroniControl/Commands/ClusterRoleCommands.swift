@@ -14,13 +14,13 @@ struct DemoteClusterCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var force: ForceOption
-    @Option(help: "Address of the remote node")
+    @Option(name: .customLong("host"), help: "Address of the remote node")
     var host: String?
-    @Option(help: "Port of the remote node")
+    @Option(name: .customLong("port"), help: "Port of the remote node")
     var port: Int?
-    @Option(help: "Command to restore WAL records from the remote primary")
+    @Option(name: .customLong("restore-command"), help: "Command to restore WAL records from the remote primary")
     var restoreCommand: String?
-    @Option(help: "Name of the slot on the remote node to use for replication")
+    @Option(name: .customLong("primary-slot-name"), help: "Name of the slot on the remote node to use for replication")
     var primarySlotName: String?
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -22,10 +22,11 @@ struct ExplainCommand: ControlCommand {
     var key: String
     @Argument var clusterName: String?
     @Option(
-        name: .shortAndLong, help: "Ask this member; default: the leader, and then whether the others have the same")
+        name: [.customShort("m"), .customLong("member")],
+        help: "Ask this member; default: the leader, and then whether the others have the same")
     var member: String?
     @OptionGroup var group: GroupOption
-    @Option(name: .shortAndLong, help: "Output format")
+    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {

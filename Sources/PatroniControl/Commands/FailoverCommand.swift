@@ -14,7 +14,7 @@ struct FailoverCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(help: "The name of the candidate")
+    @Option(name: .customLong("candidate"), help: "The name of the candidate")
     var candidate: String?
     @OptionGroup var force: ForceOption
 
@@ -35,9 +35,11 @@ struct SwitchoverCommand: ControlCommand {
     @OptionGroup var group: GroupOption
     @Option(name: [.customLong("leader"), .customLong("primary")], help: "The name of the current leader")
     var leader: String?
-    @Option(help: "The name of the candidate")
+    @Option(name: .customLong("candidate"), help: "The name of the candidate")
     var candidate: String?
-    @Option(help: "Timestamp of a scheduled switchover in unambiguous format (e.g. ISO 8601)")
+    @Option(
+        name: .customLong("scheduled"),
+        help: "Timestamp of a scheduled switchover in unambiguous format (e.g. ISO 8601)")
     var scheduled: String?
     @OptionGroup var force: ForceOption
 

@@ -29,9 +29,9 @@ struct MigrateLabelsCommand: ControlCommand {
     @Argument(help: "to-temporary before the values change, to-role afterwards")
     var step: LabelStepChoice
     @Argument var clusterName: String?
-    @Option(help: "The temporary label; default: kubernetes.tmp_role_label")
+    @Option(name: .customLong("temporary-label"), help: "The temporary label; default: kubernetes.tmp_role_label")
     var temporaryLabel: String?
-    @Flag(help: "Only say what would be done")
+    @Flag(name: .customLong("dry-run"), help: "Only say what would be done")
     var dryRun = false
     @OptionGroup var force: ForceOption
 

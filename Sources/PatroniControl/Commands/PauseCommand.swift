@@ -13,7 +13,7 @@ struct PauseCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Flag(help: "Wait until pause is applied on all nodes")
+    @Flag(name: .customLong("wait"), help: "Wait until pause is applied on all nodes")
     var wait = false
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -28,7 +28,7 @@ struct ResumeCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Flag(help: "Wait until pause is cleared on all nodes")
+    @Flag(name: .customLong("wait"), help: "Wait until pause is cleared on all nodes")
     var wait = false
     @OptionGroup var force: ForceOption
 

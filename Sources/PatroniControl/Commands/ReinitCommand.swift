@@ -17,7 +17,7 @@ struct ReinitCommand: ControlCommand {
     @OptionGroup var force: ForceOption
     @Flag(name: .customLong("from-leader"), help: "Get basebackup from leader")
     var fromLeader = false
-    @Flag(help: "Wait until reinitialization completes")
+    @Flag(name: .customLong("wait"), help: "Wait until reinitialization completes")
     var wait = false
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -13,18 +13,21 @@ struct RestartCommand: ControlCommand {
     @Argument var clusterName: String
     @Argument var memberNames: [String] = []
     @OptionGroup var group: GroupOption
-    @Option(name: .shortAndLong, help: "Restart only members with this role")
+    @Option(name: [.customShort("r"), .customLong("role")], help: "Restart only members with this role")
     var role = RoleChoice.any
     @Flag(name: .customLong("any"), help: "Restart a single member only")
     var onlyOne = false
-    @Option(help: "Timestamp of a scheduled restart in unambiguous format (e.g. ISO 8601)")
+    @Option(
+        name: .customLong("scheduled"), help: "Timestamp of a scheduled restart in unambiguous format (e.g. ISO 8601)")
     var scheduled: String?
     @Option(
         name: .customLong("pg-version"), help: "Restart if the PostgreSQL version is less than provided (e.g. 9.5.2)")
     var version: String?
-    @Flag(help: "Restart if pending")
+    @Flag(name: .customLong("pending"), help: "Restart if pending")
     var pending = false
-    @Option(help: "Return error and fail over if necessary when restarting takes longer than this.")
+    @Option(
+        name: .customLong("timeout"),
+        help: "Return error and fail over if necessary when restarting takes longer than this.")
     var timeout: String?
     @OptionGroup var force: ForceOption
 

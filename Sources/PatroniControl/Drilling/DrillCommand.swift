@@ -32,17 +32,18 @@ struct DrillCommand: ControlCommand {
     @Option(name: .customLong("at"), help: "When it shall happen, such as 03:30; default: now")
     var hour: String?
     @OptionGroup var allowed: AllowanceOptions
-    @Option(help: "Connection string of your applications; default: the members' own addresses")
+    @Option(
+        name: .customLong("dsn"), help: "Connection string of your applications; default: the members' own addresses")
     var dsn: String?
-    @Option(name: [.long, .customShort("U")], help: "Database user name")
+    @Option(name: [.customLong("username"), .customShort("U")], help: "Database user name")
     var username: String?
-    @Option(help: "Database in which the drill's table is made")
+    @Option(name: .customLong("dbname"), help: "Database in which the drill's table is made")
     var dbname: String?
-    @Flag(help: "Force password prompt")
+    @Flag(name: .customLong("password"), help: "Force password prompt")
     var password = false
-    @Option(name: .shortAndLong, help: "Format of the report; pretty is Markdown")
+    @Option(name: [.customShort("f"), .customLong("format")], help: "Format of the report; pretty is Markdown")
     var format = OutputFormat.pretty
-    @Option(help: "Write the report to this file, too")
+    @Option(name: .customLong("report"), help: "Write the report to this file, too")
     var report: String?
     @OptionGroup var force: ForceOption
 

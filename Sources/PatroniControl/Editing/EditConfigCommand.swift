@@ -13,7 +13,7 @@ struct EditConfigCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Flag(name: .shortAndLong, help: "Do not show changes")
+    @Flag(name: [.customShort("q"), .customLong("quiet")], help: "Do not show changes")
     var quiet = false
     @Option(
         name: [.customShort("s"), .customLong("set")], parsing: .unconditionalSingleValue,
@@ -23,21 +23,23 @@ struct EditConfigCommand: ControlCommand {
         name: [.customShort("p"), .customLong("pg")], parsing: .unconditionalSingleValue,
         help: "Set specific PostgreSQL parameter value. Shorthand for -s postgresql.parameters.")
     var postgresPairs: [String] = []
-    @Option(parsing: .unconditional, help: "Apply configuration from file. Use - for stdin.")
+    @Option(
+        name: .customLong("apply"), parsing: .unconditional, help: "Apply configuration from file. Use - for stdin.")
     var apply: String?
     @Option(
-        parsing: .unconditional,
+        name: .customLong("replace"), parsing: .unconditional,
         help: "Apply configuration from file, replacing existing configuration. Use - for stdin.")
     var replace: String?
     @OptionGroup var force: ForceOption
     @Option(
+        name: .customLong("confirm"),
         help:
             "Undo the change by itself unless it is confirmed within this time, such as 5m: for changes that may lock you out"
     )
     var confirm: TimeToConfirm?
-    @Flag(help: "Keep the change that waits to be confirmed")
+    @Flag(name: .customLong("confirmed"), help: "Keep the change that waits to be confirmed")
     var confirmed = false
-    @Flag(help: "Undo the change that waits to be confirmed at once")
+    @Flag(name: .customLong("undo"), help: "Undo the change that waits to be confirmed at once")
     var undo = false
 
     mutating func validate() throws {

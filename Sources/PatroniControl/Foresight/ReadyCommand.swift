@@ -8,9 +8,12 @@ import PatroniSupport
 
 /// `--allow-downtime`, `--allow-loss`.
 struct AllowanceOptions: ParsableArguments {
-    @Option(help: "How long nothing may be written then, such as 30s or 2min; default: as long as it heals by itself")
+    @Option(
+        name: .customLong("allow-downtime"),
+        help: "How long nothing may be written then, such as 30s or 2min; default: as long as it heals by itself")
     var allowDowntime: String?
     @Option(
+        name: .customLong("allow-loss"),
         help:
             "How much of what was acknowledged may be lost, such as 0 or 16MB; default: as maximum_lag_on_failover says"
     )
@@ -42,7 +45,7 @@ struct ReadyCommand: ControlCommand {
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
     @OptionGroup var allowed: AllowanceOptions
-    @Option(name: .shortAndLong, help: "Output format")
+    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
     var format = OutputFormat.pretty
 
     /// An unreadable store says nothing about the cluster's health, so the answer is "unknown".

@@ -24,7 +24,7 @@ struct LostListCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: .shortAndLong, help: "Output format")
+    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -42,12 +42,12 @@ struct LostShowCommand: ControlCommand {
 
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
-    @Option(name: .shortAndLong, help: "Only what this member had")
+    @Option(name: [.customShort("m"), .customLong("member")], help: "Only what this member had")
     var member: String?
-    @Option(help: "Only the transactions that were lost when this timeline ended")
+    @Option(name: .customLong("timeline"), help: "Only the transactions that were lost when this timeline ended")
     var timeline: UInt32?
     @OptionGroup var group: GroupOption
-    @Option(name: .shortAndLong, help: "Output format")
+    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {

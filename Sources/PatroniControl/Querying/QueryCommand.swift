@@ -14,24 +14,24 @@ struct QueryCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(help: "Output format (pretty, tsv, json, yaml)")
+    @Option(name: .customLong("format"), help: "Output format (pretty, tsv, json, yaml)")
     var format = "tsv"
     @Option(name: [.customLong("file"), .customShort("f")], help: "Execute the SQL commands from this file")
     var file: String?
-    @Flag(help: "Force password prompt")
+    @Flag(name: .customLong("password"), help: "Force password prompt")
     var password = false
-    @Option(name: [.long, .customShort("U")], help: "Database user name")
+    @Option(name: [.customLong("username"), .customShort("U")], help: "Database user name")
     var username: String?
     @OptionGroup var watch: WatchOptions
-    @Option(name: .shortAndLong, help: "Query any member with this role")
+    @Option(name: [.customShort("r"), .customLong("role")], help: "Query any member with this role")
     var role: RoleChoice?
-    @Option(name: .shortAndLong, help: "Query a specific member")
+    @Option(name: [.customShort("m"), .customLong("member")], help: "Query a specific member")
     var member: String?
-    @Option(help: "The column delimiter")
+    @Option(name: .customLong("delimiter"), help: "The column delimiter")
     var delimiter = "\t"
-    @Option(name: [.long, .customShort("c")], help: "The SQL commands to execute")
+    @Option(name: [.customLong("command"), .customShort("c")], help: "The SQL commands to execute")
     var command: String?
-    @Option(name: [.long, .customShort("d")], help: "Database name to connect to")
+    @Option(name: [.customLong("dbname"), .customShort("d")], help: "Database name to connect to")
     var dbname: String?
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -21,15 +21,19 @@ struct UpgradeCommand: ControlCommand {
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
     @OptionGroup var force: ForceOption
-    @Flag(help: "Only rehearse the upgrade. Exits with status 1 if it cannot begin")
+    @Flag(name: .customLong("check"), help: "Only rehearse the upgrade. Exits with status 1 if it cannot begin")
     var check = false
     @Flag(name: .customLong("continue"), help: "Watch the upgrade that is under way, or try one that has failed again")
     var goesOn = false
-    @Flag(help: "Go back to the old version, while it is still possible")
+    @Flag(name: .customLong("abort"), help: "Go back to the old version, while it is still possible")
     var abort = false
-    @Option(help: "Folder of the new version's programs on all members; default: where packages have them")
+    @Option(
+        name: .customLong("bin-dir"),
+        help: "Folder of the new version's programs on all members; default: where packages have them")
     var binDir: String?
-    @Flag(help: "Begin even if no replica has space for both versions. You then run reinit on one replica")
+    @Flag(
+        name: .customLong("manual-reinit"),
+        help: "Begin even if no replica has space for both versions. You then run reinit on one replica")
     var manualReinit = false
 
     private var version: Int? { versionText.flatMap { Int($0) } }

@@ -10,6 +10,8 @@ package struct FlightEntry: Sendable, Hashable, Codable {
     package var member: MemberName
     package var event: Event
 
+    private enum CodingKeys: String, CodingKey { case at, member, event }
+
     package enum Event: Sendable, Hashable, Codable {
         /// The agent has started, in this version.
         case started(version: String)
@@ -31,6 +33,14 @@ package struct FlightEntry: Sendable, Hashable, Codable {
         case released(after: Duration)
         /// What only this member had, in a sentence, when its data were thrown away.
         case lost(String)
+
+        private enum CodingKeys: String, CodingKey {
+            case started, turn, requested, ended, letGo, promotion, nobodyLeads, fenced, held, released, lost
+        }
+        private enum StartedCodingKeys: String, CodingKey { case version }
+        private enum EndedCodingKeys: String, CodingKey { case _0, _1, took }
+        private enum FencedCodingKeys: String, CodingKey { case processes, ago }
+        private enum ReleasedCodingKeys: String, CodingKey { case after }
     }
 
     package init(at: WallTime, member: MemberName, event: Event) {

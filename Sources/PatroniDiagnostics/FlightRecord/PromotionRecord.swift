@@ -10,11 +10,15 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
     package var beganAt: WallTime
     package var steps: [Step] = []
 
+    private enum CodingKeys: String, CodingKey { case began, beganAt, steps }
+
     package struct Step: Sendable, Hashable, Codable {
         package var step: Promotion.Step
         package var event: Promotion.Event
         package var began: Moment
         package var took: Duration
+
+        private enum CodingKeys: String, CodingKey { case step, event, began, took }
 
         package init(_ step: Promotion.Step, _ event: Promotion.Event, began: Moment, took: Duration) {
             self.step = step

@@ -10,11 +10,15 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
     package var steps: [Step]
     package var took: Duration = .zero
 
+    private enum CodingKeys: String, CodingKey { case observation, purpose, steps, took }
+
     package struct Step: Sendable, Hashable, Codable {
         package var step: Shutdown.Step
         package var event: Shutdown.Event?
         package var began: Moment
         package var took: Duration
+
+        private enum CodingKeys: String, CodingKey { case step, event, began, took }
 
         package init(_ step: Shutdown.Step, _ event: Shutdown.Event?, began: Moment, took: Duration = .zero) {
             self.step = step

@@ -5,7 +5,7 @@ import PatroniHA
 import PatroniSupport
 
 /// What a member is, when nothing is under way.
-package enum Standing: Sendable, Hashable, Codable {
+package enum Standing: Sendable, Hashable {
     case leading
     case following(MemberName)
 }

@@ -14,12 +14,16 @@ package struct TurnRecord: Sendable, Hashable, Codable {
     /// When the leader key was last seen to be held.
     package var leaderLastSeen: Moment?
 
+    private enum CodingKeys: String, CodingKey { case observation, memory, steps, took, leaderLastSeen }
+
     /// One answer of the rules; a settled one has nothing to learn.
     package struct Step: Sendable, Hashable, Codable {
         package var verdict: Verdict
         package var learned: Learned?
         package var began: Moment
         package var took: Duration
+
+        private enum CodingKeys: String, CodingKey { case verdict, learned, began, took }
 
         package init(verdict: Verdict, learned: Learned? = nil, began: Moment, took: Duration = .zero) {
             self.verdict = verdict

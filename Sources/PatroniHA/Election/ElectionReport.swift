@@ -9,6 +9,8 @@ package struct ElectionReport: Sendable, Hashable, Codable {
         /// Nil: nothing prevents the member from taking the leader key.
         package var obstacle: Obstacle?
 
+        private enum CodingKeys: String, CodingKey { case name, obstacle }
+
         package init(_ name: MemberName, _ obstacle: Obstacle?) {
             self.name = name
             self.obstacle = obstacle
@@ -21,6 +23,8 @@ package struct ElectionReport: Sendable, Hashable, Codable {
     package var formerLeader: MemberName?
     /// Sorted by name, this member among them.
     package var candidates: [Candidate]
+
+    private enum CodingKeys: String, CodingKey { case me, formerLeader, candidates }
 
     package init(me: MemberName, formerLeader: MemberName? = nil, candidates: [Candidate]) {
         self.me = me

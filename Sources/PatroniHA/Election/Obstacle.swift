@@ -47,6 +47,16 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
     /// In the member's own words.
     case other(String)
 
+    private enum CodingKeys: String, CodingKey {
+        case unreachable, notAllowed, watchdog, notRunning, starting, withoutData, tooFarBehind, behind, olderTimeline
+        case unknownTimeline, otherTimeline, notSynchronous, tooFewVotes, lowerPriority, paused, notChosen
+        case primaryElsewhere, primaryWithoutKey, backingOff, settlingDown, notInFailsafeMap, promised, undecided
+        case lostRace, busy, notAsked, other
+    }
+    private enum TooFewVotesCodingKeys: String, CodingKey { case _0, needed }
+    private enum LowerPriorityCodingKeys: String, CodingKey { case than, theirs, ours }
+    private enum SettlingDownCodingKeys: String, CodingKey { case left }
+
     package var description: String {
         switch self {
         case .unreachable: "does not answer"

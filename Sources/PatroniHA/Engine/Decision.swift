@@ -16,6 +16,10 @@ package enum Decision: Sendable, Hashable, Codable {
     /// The same before this member became part of the cluster: PostgreSQL stays as it is.
     case withdraw(Reason)
 
+    private enum CodingKeys: String, CodingKey { case ask, act, settled, halt, withdraw }
+    private enum ActCodingKeys: String, CodingKey { case _0, because }
+    private enum SettledCodingKeys: String, CodingKey { case _0, again }
+
     package static func settled(_ reason: Reason) -> Decision { .settled(reason, again: nil) }
 }
 
@@ -31,6 +35,9 @@ package enum Question: Sendable, Hashable, Codable {
     case whoHears(MemberName, [MemberName])
     /// Check once more whether the unresponsive primary shows a sign of life.
     case liveness
+
+    private enum CodingKeys: String, CodingKey { case statusOfPeers, failsafe, upstream, whoHears, liveness }
+    private enum FailsafeCodingKeys: String, CodingKey { case _0, by }
 }
 
 /// Something short that the shell does within the turn. Its outcome becomes a fact.
@@ -68,6 +75,12 @@ package enum Action: Sendable, Hashable, Codable {
     case begin(Job)
     /// End the job that is under way and everything it started.
     case cancelJob
+
+    private enum CodingKeys: String, CodingKey {
+        case renewLeaderKey, acquireLeaderKey, releaseLeaderKey, clearFailoverRequest, claimInitialize, writeInitialize
+        case cancelInitialize, restoreConfiguration, recordHistory, announce, assume, resumeReplay, leaveUpstream, seal
+        case takeOver, reclaimLeaderKey, repairRestoredKeys, begin, cancelJob
+    }
 }
 
 /// A long task. The loop goes on turning while it runs.
@@ -96,6 +109,18 @@ package enum Job: Sendable, Hashable, Codable {
     case upgrade
     /// Point the running standby at another upstream.
     case follow(FollowTarget, restart: Bool)
+
+    private enum CodingKeys: String, CodingKey {
+        case bootstrap, bootstrapStandbyLeader, clone, start, promote, demote, restart, reinitialize
+        case reinitializeFromLeader, checkDivergence, rewind, copySlots, upgrade, follow
+    }
+    private enum CloneCodingKeys: String, CodingKey { case from }
+    private enum RestartCodingKeys: String, CodingKey { case startTimeout }
+    private enum ReinitializeCodingKeys: String, CodingKey { case from }
+    private enum CheckDivergenceCodingKeys: String, CodingKey { case from }
+    private enum RewindCodingKeys: String, CodingKey { case from }
+    private enum CopySlotsCodingKeys: String, CodingKey { case _0, from }
+    private enum FollowCodingKeys: String, CodingKey { case _0, restart }
 
     /// The task's name in "already in progress" texts (HA-364).
     package var name: String {
@@ -131,6 +156,8 @@ package enum StartMode: Sendable, Hashable, Codable {
     case standby(FollowTarget)
     /// Stream from the remote, as the leader of a standby cluster (HA-079).
     case standbyLeader
+
+    private enum CodingKeys: String, CodingKey { case primary, standby, standbyLeader }
 }
 
 /// The upstream of a standby.
@@ -139,6 +166,8 @@ package enum FollowTarget: Sendable, Hashable, Codable {
     case member(MemberName)
     /// The server that `standby_cluster` names.
     case remote
+
+    private enum CodingKeys: String, CodingKey { case nobody, member, remote }
 }
 
 /// The member whose history this one compares its own WAL with before it follows.
@@ -146,6 +175,8 @@ package enum HistorySource: Sendable, Hashable, Codable, ExpressibleByStringLite
     case member(MemberName)
     /// The primary of the cluster that this standby cluster replicates from (HA-229).
     case remote
+
+    private enum CodingKeys: String, CodingKey { case member, remote }
 
     package init(stringLiteral text: String) { self = .member(MemberName(text)) }
 
@@ -161,6 +192,8 @@ package enum CloneSource: Sendable, Hashable, Codable {
     case noLeader
     /// From the remote primary of a standby cluster.
     case remote
+
+    private enum CodingKeys: String, CodingKey { case leader, replica, noLeader, remote }
 }
 
 /// How a leader stops being one (HA-140 to HA-144).
@@ -176,6 +209,10 @@ package enum Demotion: Sendable, Hashable, Codable {
     /// The cluster has become a standby of another one: stop fast, archive the last segment, keep the key unless a
     /// replica has everything (HA-144, HA-407).
     case toStandbyCluster
+
+    private enum CodingKeys: String, CodingKey {
+        case offline, graceful, immediate, immediateWithoutKey, toStandbyCluster
+    }
 
     package var stopMode: StopMode {
         switch self {

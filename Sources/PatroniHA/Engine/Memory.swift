@@ -58,70 +58,43 @@ package struct Memory: Sendable, Hashable, Codable {
     private var wasRunning = false
     private var wasPaused = false
 
+    private enum CodingKeys: String, CodingKey {
+        case role, divergence, bootstrap, crashedAt, startFailure, stoppedSince, startingSince, unresponsiveSince
+        case replay, noRaceUntil, followed, streamed, cloneFailure, unlockedSince, target, retargetedAt
+        case rewindPostponedAt, comparedAt, earlierPosition, positionSample, ownTimeline, unfinishedCopy, slotsCopiedAt
+        case hasRun, mayInheritPromotion, isLockUnverified, hasHeldLease, wasRunning, wasPaused
+    }
+
     package init() {}
 
     /// An attempt that failed. The same a moment later would fail again.
     package struct Failure: Sendable, Hashable, Codable {
         package var why: String
         package var at: Moment
+
+        private enum CodingKeys: String, CodingKey { case why, at }
     }
 
     package struct Replay: Sendable, Hashable, Codable {
         package var position: LSN?
         package var since: Moment
+
+        private enum CodingKeys: String, CodingKey { case position, since }
     }
 
     private struct PositionSample: Sendable, Hashable, Codable {
         var position: LSN
         var at: Moment
+
+        private enum CodingKeys: String, CodingKey { case position, at }
     }
 
     package struct Followed: Sendable, Hashable, Codable {
         package var leader: MemberName
         package var timeline: Timeline?
+
+        private enum CodingKeys: String, CodingKey { case leader, timeline }
     }
-}
-
-/// How this member came to a timeline of its own. PostgreSQL can't tell two promotions with the same number apart.
-package enum OwnTimeline: Sendable, Hashable, Codable {
-    /// A promotion has begun; the timeline's number shows afterwards.
-    case awaited
-    case begun(Timeline)
-    /// The server was a primary before this agent started. Its timeline is its own until it receives WAL from another server.
-    case left
-    case found(Timeline)
-}
-
-/// Is this member's WAL part of the leader's history (HA-233)?
-package enum Divergence: Sendable, Hashable, Codable {
-    case unchecked
-    case none
-    /// This member has WAL that the leader never had.
-    case diverged
-    /// The comparison has not succeeded yet.
-    case unknown(String)
-    /// pg_rewind was tried and failed.
-    case rewindFailed(String)
-    /// This member is on another timeline with the same number: streaming would mix the two, and pg_rewind sees no difference.
-    case needsCopy(String)
-}
-
-/// How far this member's own attempt to create the cluster is.
-package enum BootstrapProgress: Sendable, Hashable, Codable {
-    case notOurs
-    case running
-    /// The database runs; the store doesn't say so yet.
-    case finished
-    case failed(String)
-}
-
-/// How a job ended.
-package enum JobOutcome: Sendable, Hashable, Codable {
-    case succeeded
-    case failed(String)
-    case cancelled
-    /// The answer of ``Job/checkDivergence(from:)``.
-    case divergence(Divergence)
 }
 
 extension Memory {

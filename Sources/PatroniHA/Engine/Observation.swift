@@ -44,6 +44,12 @@ package struct Observation: Sendable, Hashable, Codable {
     /// Since when the agent has kept PostgreSQL suspended.
     package var suspendedSince: Moment?
 
+    private enum CodingKeys: String, CodingKey {
+        case now, wallTime, me, tags, settings, store, lastClusterWithLeader, directory, server, ownBeginning, job
+        case lease, mayBootstrap, mayCloneWithoutLeader, missingSlots, streamObstacle, watchdogProblem, isShuttingDown
+        case failsafe, sealing, nameConflict, rollback, hasPromotionRequest, suspendedSince
+    }
+
     package init(
         now: Moment, wallTime: WallTime, me: MemberName, tags: Tags = Tags(),
         settings: ClusterSettings = ClusterSettings(), store: StoreView, lastClusterWithLeader: Cluster? = nil,
@@ -79,6 +85,8 @@ package enum StoreView: Sendable, Hashable, Codable {
     indirect case cluster(Cluster)
     /// The store gave no answer, which says nothing about the leader.
     case silent(StoreFailure)
+
+    private enum CodingKeys: String, CodingKey { case cluster, silent }
 }
 
 /// Until when this member may believe that it holds the leader key. Counted from before the renewal was sent, so it
@@ -86,6 +94,9 @@ package enum StoreView: Sendable, Hashable, Codable {
 package enum Lease: Sendable, Hashable, Codable {
     case none
     case held(until: Moment)
+
+    private enum CodingKeys: String, CodingKey { case none, held }
+    private enum HeldCodingKeys: String, CodingKey { case until }
 
     package func isValid(at now: Moment) -> Bool {
         if case .held(let until) = self { now < until } else { false }
@@ -99,6 +110,8 @@ package struct JobUnderway: Sendable, Hashable, Codable {
     /// The task can't be undone any more (a promotion that PostgreSQL has been told of).
     package var isPastReturn: Bool
 
+    private enum CodingKeys: String, CodingKey { case job, since, isPastReturn }
+
     package init(job: Job, since: Moment, isPastReturn: Bool = false) {
         self.job = job
         self.since = since
@@ -107,7 +120,7 @@ package struct JobUnderway: Sendable, Hashable, Codable {
 }
 
 /// What was found out or done in this turn, on the rules' demand.
-package struct Facts: Sendable, Hashable, Codable {
+package struct Facts: Sendable, Hashable {
     /// The members' own reports of their positions.
     package var peers: [PeerStatus]?
     /// The members that were asked and still hear the leader.

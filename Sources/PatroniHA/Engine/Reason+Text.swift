@@ -53,6 +53,17 @@ extension Reason {
         }
     }
 
+    /// Whether this is a routine result, which Patroni logs as "no action" (HA-345, CFG-065).
+    package var isNoAction: Bool {
+        switch self {
+        case .leading, .loginRefused, .following, .notStreaming, .followingNobody, .standbyLeading,
+            .standbyLeadingNotStreaming, .followingStandbyLeader, .changingUpstream(.member),
+            .changingUpstream(.nobody):
+            true
+        default: false
+        }
+    }
+
     private func raceText(_ me: MemberName) -> String? {
         switch self {
         case .notAllowedToLead: "following a different leader because I am not allowed to promote"

@@ -185,6 +185,63 @@ package enum Reason: Sendable, Hashable, Codable {
     case requestFulfilled
 
     case tooManySteps
+
+    private enum CodingKeys: String, CodingKey {
+        case leading, leadingWithoutKeyWhilePaused, loginRefused, following, notStreaming, followingNobody
+        case standbyLeading, standbyLeadingNotStreaming, followingStandbyLeader, followingOldStandbyLeader
+        case standbyLeaderByAcquiring, standbyLeaderByHolding, noLongerStandbyLeader, promotedByAcquiring
+        case promotedByHolding, acquiredAsPrimary, keepingTheKey, jobInProgress, startingAfterDemotion, lookingAgain
+        case waitingToBecomePrimary, changingUpstream, resumingReplay, waitingForLeaderToPromote, waitingForSuccessor
+        case comparing, waitingForCheckpoint, divergenceUnknown, reinitializingDiverged, reinitializingWithoutLog
+        case copyingSlots, notAllowedToLead, withoutWatchdog, releasedWithoutWatchdog, olderTimeline, tooFarBehind
+        case primaryStillAlive, peerIsAhead, peerHasPriority, notHealthiestWhilePaused, backingOff, healthiest, lostRace
+        case raceUndecided, yieldingTo, notSynchronous, raceBackoff, notInFailsafeMap, mayHavePromised, promisedToWait
+        case tooFewVotes, leaderMissed, leaderHeard, sealed, leavesFormerLeader, tooFewSeals, leavesTakeover
+        case enoughSeals, mostAdvancedSuccessor, leadsInSync, promotedBySeals, unheard, replaced, demotedWithoutKey
+        case demotedByLosingRace, demotedByFailedUpdate, demotedNotHealthiest, demotedNotAllowed, demotedWithoutWatchdog
+        case demotedStoreGone, cannotBePrimary, notPromotingFailedUpdate, leaderKeyGone, continuingWhilePaused
+        case promotionLost, jobLost, storeSilent, storeSilentLeaseValid, continuingInFailsafe, failsafeNotAccepted
+        case releasedNotPrimary, startingPrimary, startingWithKey, startingAsSecondary, startingAsStandbyLeader
+        case followingRemoteMember, startedReadOnly, releasedAfterFailedStart, startFailed, stoppedToFailOver
+        case stoppedStartTimeout, promotionStandsStill, inheritedPromotion, suspendedTooLong, stoppedStartLostKey
+        case stillStarting, startTimeoutNoFailover, starting, notRunningWhilePaused, releasedNotRunning
+        case serverDoesNotAnswer, stoppedUnresponsive, rewinding, rewindFailed, needsCopy, rewindPostponed
+        case bootstrapping, bootstrappingStandbyLeader, lostInitializeRace, initializeUnknown
+        case waitingForLeaderToBootstrap, waitingForStandbyLeaderToBootstrap, cloning, cloneFailed, emptyWhilePaused
+        case releasedEmptyDirectory, releasedInaccessibleDirectory, releasedUnreadableDirectory, directoryVanished
+        case directoryInaccessible, directoryUnreadable, initializedCluster, bootstrapFailed, finishingBootstrap
+        case foreignSystemIdentifier, releasedForeignIdentifier, foreignWhilePaused, replicaWithoutCluster, nameIsTaken
+        case writingInitialize, upgrading, hasOldDatabase, copyingUpgraded, restoringConfiguration, recordingHistory
+        case lockHeldByOtherAgent, releasedUnverifiedLock, otherAgentInFailsafe, waitingInEmptyDCS, reclaimingLock
+        case repairingRestoredKeys, releasedRestoredLock, waitingAfterRestore, unconfirmedAfterRestore, awaitingSchedule
+        case demotingOnRequest, requestNotForUs, requestToOurselves, requestNeedsCandidate, requestStale
+        case noHealthyCandidate, requestFulfilled, tooManySteps
+    }
+    private enum LoginRefusedCodingKeys: String, CodingKey { case leader, _1 }
+    private enum FollowingCodingKeys: String, CodingKey { case leader }
+    private enum NotStreamingCodingKeys: String, CodingKey { case leader, _1 }
+    private enum KeepingTheKeyCodingKeys: String, CodingKey { case during }
+    private enum ComparingCodingKeys: String, CodingKey { case with }
+    private enum OlderTimelineCodingKeys: String, CodingKey { case own, recorded }
+    private enum PeerHasPriorityCodingKeys: String, CodingKey { case _0, theirs, ours }
+    private enum RaceBackoffCodingKeys: String, CodingKey { case left }
+    private enum TooFewVotesCodingKeys: String, CodingKey { case _0, quorum }
+    private enum LeaderHeardCodingKeys: String, CodingKey { case _0, by }
+    private enum SealedCodingKeys: String, CodingKey { case against }
+    private enum TooFewSealsCodingKeys: String, CodingKey { case _0, needed }
+    private enum LeavesTakeoverCodingKeys: String, CodingKey { case to }
+    private enum EnoughSealsCodingKeys: String, CodingKey { case _0, needed }
+    private enum UnheardCodingKeys: String, CodingKey { case by }
+    private enum ReplacedCodingKeys: String, CodingKey { case by }
+    private enum CannotBePrimaryCodingKeys: String, CodingKey { case holdsKey }
+    private enum StoreSilentLeaseValidCodingKeys: String, CodingKey { case left, _1 }
+    private enum FailsafeNotAcceptedCodingKeys: String, CodingKey { case left, _1 }
+    private enum StillStartingCodingKeys: String, CodingKey { case left }
+    private enum ForeignSystemIdentifierCodingKeys: String, CodingKey { case own, cluster }
+    private enum ForeignWhilePausedCodingKeys: String, CodingKey { case own, cluster }
+    private enum UpgradingCodingKeys: String, CodingKey { case to }
+    private enum WaitingInEmptyDCSCodingKeys: String, CodingKey { case left }
+    private enum WaitingAfterRestoreCodingKeys: String, CodingKey { case _0, left }
 }
 
 extension Reason {

@@ -53,6 +53,8 @@ package struct Verdict: Sendable, Hashable, Codable {
     package let decision: Decision
     /// `table/rule`.
     package let rule: String
+
+    private enum CodingKeys: String, CodingKey { case decision, rule }
 }
 
 extension RuleTable {

@@ -58,10 +58,14 @@ package enum Learned: Sendable, Hashable, Codable {
     case done(Action)
     /// A job was called off, and this is how it ended: it may have done what it was for.
     case ended(Action, JobOutcome)
+
+    private enum CodingKeys: String, CodingKey {
+        case peers, hearing, upstream, liveness, failsafe, leaderKey, written, done, ended
+    }
 }
 
 /// The state of one turn. A value: copying it and asking again gives the same answer.
-package struct Turn: Sendable, Hashable, Codable {
+package struct Turn: Sendable, Hashable {
     package private(set) var observation: Observation
     package private(set) var memory: Memory
     package private(set) var facts = Facts()

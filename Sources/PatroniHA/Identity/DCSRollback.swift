@@ -20,6 +20,11 @@ package struct DCSRollback: Sendable, Hashable, Codable {
     /// Set if this member was the leader: until then it may take the lock back.
     package var reclaimDeadline: Moment?
 
+    private enum CodingKeys: String, CodingKey {
+        case systemIdentifier, formerSync, formerTimeline, newestTimeline, formerLeader, formerLeaseEnd, staleLeader
+        case staleSyncVersion, reclaimDeadline
+    }
+
     package init(formerSync: SyncState) { self.formerSync = formerSync }
 
     /// A lock that anyone else has acquired since the restore is respected.

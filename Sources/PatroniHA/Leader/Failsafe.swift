@@ -79,10 +79,15 @@ package struct FailsafeReply: Sendable, Hashable, Codable {
         case refused(String)
         /// No answer, or one that can't be read.
         case silent(String)
+
+        private enum CodingKeys: String, CodingKey { case accepted, refused, silent }
+        private enum AcceptedCodingKeys: String, CodingKey { case _0, `for` }
     }
 
     package var name: MemberName
     package var answer: Answer
+
+    private enum CodingKeys: String, CodingKey { case name, answer }
 
     package init(name: MemberName, answer: Answer) {
         self.name = name
@@ -93,6 +98,8 @@ package struct FailsafeReply: Sendable, Hashable, Codable {
 /// The answers of one round.
 package struct FailsafeAnswers: Sendable, Hashable, Codable {
     package var replies: [FailsafeReply]
+
+    private enum CodingKeys: String, CodingKey { case replies }
 
     package init(_ replies: [FailsafeReply]) { self.replies = replies }
 

@@ -11,6 +11,8 @@ package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
     /// the store gets, because a replica may never see what follows a switch (HA-320, HA-385).
     package var lastPosition: LSN
 
+    private enum CodingKeys: String, CodingKey { case location, lastPosition }
+
     package init(location: LSN, lastPosition: LSN? = nil) {
         self.location = location
         self.lastPosition = lastPosition ?? location
@@ -20,7 +22,7 @@ package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
 /// Releases the leader key at the earliest safe moment: `pg_control` says "shut down", so nothing will be written any
 /// more, and a member that may lead has received everything (HA-013, HA-141). Both a graceful demotion and the end of
 /// the agent use it.
-package struct Handover: Sendable, Hashable, Codable {
+package struct Handover: Sendable, Hashable {
     package var me: MemberName
     package var cluster: Cluster
     package var settings: ClusterSettings
@@ -28,7 +30,7 @@ package struct Handover: Sendable, Hashable, Codable {
     /// When `pg_control` was first seen to say "shut down".
     package var since: Moment
 
-    package enum Answer: Sendable, Hashable, Codable {
+    package enum Answer: Sendable, Hashable {
         /// The member `to` has everything. Release the key now, with the position of the last record.
         case release(to: MemberName, position: LSN)
         /// No candidate has everything yet; ask again after this, as long as the postmaster still runs. Once it has ended,

@@ -12,6 +12,8 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
     package var slots: [String: LSN]?
     package var until: Moment
 
+    private enum CodingKeys: String, CodingKey { case leader, connectionURL, apiURL, slots, until }
+
     package init(
         leader: MemberName, connectionURL: String? = nil, apiURL: String? = nil, slots: [String: LSN]? = nil,
         until: Moment
@@ -51,7 +53,7 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
 }
 
 /// Why a member does not agree that another one goes on without the store.
-package enum FailsafeRefusal: Sendable, Hashable, Codable {
+package enum FailsafeRefusal: Sendable, Hashable {
     /// This member leads, or is about to (API-203).
     case leadsItself
     /// This member knows of another leader, which may still lead.
@@ -78,9 +80,13 @@ package struct FailsafeView: Sendable, Hashable, Codable {
     /// Members that have told this agent that they no longer lead, and that earlier promises to them no longer count.
     package var left: [MemberName]?
 
+    private enum CodingKeys: String, CodingKey { case circle, promise, lastLeader, startedAt, left }
+
     package struct Sighting: Sendable, Hashable, Codable {
         package var name: MemberName
         package var at: Moment
+
+        private enum CodingKeys: String, CodingKey { case name, at }
 
         package init(name: MemberName, at: Moment) {
             self.name = name

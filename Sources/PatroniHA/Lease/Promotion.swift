@@ -7,7 +7,7 @@ import PatroniClusterModel
 /// Order: the guards first, so that there is never a primary without them; then the operator's script; then the store once
 /// more, as this machine may have stood still since the votes were counted; `/sync` before the promotion, so that no commit
 /// is acknowledged that the next election would lose (HA-189); a number for the new timeline; PostgreSQL last.
-package struct Promotion: Sendable, Hashable, Codable {
+package struct Promotion: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
         /// The guards that end a primary with its lease must be active before there is a primary.
         case armGuards
@@ -28,6 +28,12 @@ package struct Promotion: Sendable, Hashable, Codable {
         /// Before another attempt: the store or PostgreSQL has just failed.
         case pause(Duration)
         case finished(Ending)
+
+        private enum CodingKeys: String, CodingKey {
+            case armGuards, runScript, askStore, writeSync, setNames, claimTimeline, promote, stopServer, releaseKey
+            case pause, finished
+        }
+        private enum WriteSyncCodingKeys: String, CodingKey { case _0, ifVersion }
 
         /// Steps that make a primary, or write in the name of one, need a valid lease.
         package var needsLease: Bool {
@@ -62,6 +68,14 @@ package struct Promotion: Sendable, Hashable, Codable {
         case paused
         /// The lease has ended, or the task was called off.
         case refused(String)
+
+        private enum CodingKeys: String, CodingKey {
+            case guardsArmed, guardsMissing, scriptEnded, scriptFailed, nobodyHasLed, somebodyHasLed, storeSilent
+            case syncWritten, namesSet, namesNotSet, timelineClaimed, timelineNotClaimed, promoted, promotionFailed
+            case serverStopped, serverNotStopped, keyReleased, paused, refused
+        }
+        private enum SyncWrittenCodingKeys: String, CodingKey { case _0, isOurs }
+        private enum PromotionFailedCodingKeys: String, CodingKey { case _0, wasTold }
     }
 
     /// What decides which standbys the first commit waits for.
@@ -74,6 +88,8 @@ package struct Promotion: Sendable, Hashable, Codable {
         package var sync: SyncState
         /// PostgreSQL 10 and newer.
         package var canWaitForAny: Bool
+
+        private enum CodingKeys: String, CodingKey { case me, isSynchronous, isQuorum, isStrict, sync, canWaitForAny }
 
         package init(me: MemberName, settings: ClusterSettings, sync: SyncState, canWaitForAny: Bool) {
             self.me = me
@@ -111,6 +127,8 @@ package struct Promotion: Sendable, Hashable, Codable {
         /// The race begins anew: nothing is wrong with this server.
         case postponed(String)
         case failed(String)
+
+        private enum CodingKeys: String, CodingKey { case succeeded, postponed, failed }
     }
 
     private var step = Step.armGuards

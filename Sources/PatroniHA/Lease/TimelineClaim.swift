@@ -11,6 +11,8 @@ package struct TimelineClaim: Sendable, Hashable, Codable {
     /// The timeline that the promotion is to begin.
     package var new: Timeline
 
+    private enum CodingKeys: String, CodingKey { case own, new }
+
     /// - Parameters:
     ///   - cluster: the newest view there is. Members that run Patroni claim no number, but report their timeline.
     ///   - wasStandbyCluster: the other site may go on, and has a store of its own.

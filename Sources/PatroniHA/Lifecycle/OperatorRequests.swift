@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// What `POST /restart` asks for (API-162). Parsing and its errors belong to the REST module.
-package struct RestartRequest: Sendable, Hashable, Codable {
+package struct RestartRequest: Sendable, Hashable {
     /// Only if this member has this role.
     package var role: MemberRole?
     /// Only if the server is older than this, as in `server_version_num` (HA-411).
@@ -24,21 +24,21 @@ package struct RestartRequest: Sendable, Hashable, Codable {
     }
 }
 
-package enum OperatorRequest: Sendable, Hashable, Codable {
+package enum OperatorRequest: Sendable, Hashable {
     case restart(RestartRequest)
     /// `force` ends a job that is under way; `fromLeader` copies from the leader, even if a replica could serve (HA-159).
     case reinitialize(force: Bool, fromLeader: Bool)
 }
 
 /// What becomes of an operator's request.
-package enum OperatorAnswer: Sendable, Hashable, Codable {
+package enum OperatorAnswer: Sendable, Hashable {
     /// Begin this job; end the other one first, if one is named.
     case begin(Job, cancelling: Job?)
     case refused(Refusal)
 }
 
 /// Why a request is refused. `text` is what the operator reads (API-168, API-176).
-package enum Refusal: Sendable, Hashable, Codable {
+package enum Refusal: Sendable, Hashable {
     case restartConditions(RestartCondition)
     case alreadyInProgress(Job)
     case noLeader
@@ -63,7 +63,7 @@ package enum Refusal: Sendable, Hashable, Codable {
 }
 
 /// The filter of a restart request that did not match; `text` is the line for the agent's log (HA-154).
-package enum RestartCondition: String, Sendable, Hashable, Codable {
+package enum RestartCondition: String, Sendable, Hashable {
     case role = "host role mismatch"
     case version = "postgres version mismatch"
     case pending = "pending restart flag is not set"
@@ -110,7 +110,7 @@ extension RestartRequest {
 }
 
 /// A restart that waits for its time: one a member, in memory only (HA-158).
-package struct ScheduledRestart: Sendable, Hashable, Codable {
+package struct ScheduledRestart: Sendable, Hashable {
     package var at: ScheduledTime
     package var request: RestartRequest
     /// When the postmaster was started that the operator wants restarted.
@@ -122,7 +122,7 @@ package struct ScheduledRestart: Sendable, Hashable, Codable {
         self.postmasterStart = postmasterStart
     }
 
-    package enum Due: Sendable, Hashable, Codable {
+    package enum Due: Sendable, Hashable {
         /// Not yet, or the cluster is paused.
         case later
         /// Drop the request: PostgreSQL has been restarted since.

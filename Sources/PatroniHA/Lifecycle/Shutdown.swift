@@ -7,7 +7,7 @@ import PatroniSupport
 ///
 /// Order (HA-012 to HA-015): end the job; leave everything in maintenance mode; else stop PostgreSQL fast; release the
 /// key as soon as another member has everything, or when PostgreSQL has ended; publish "stopped".
-package struct Shutdown: Sendable, Hashable, Codable {
+package struct Shutdown: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
         /// End the long task and whatever it started.
         case cancelJob(Job)
@@ -25,6 +25,12 @@ package struct Shutdown: Sendable, Hashable, Codable {
         /// Publish the member as stopped.
         case publishMember
         case finished(Ending)
+
+        private enum CodingKeys: String, CodingKey {
+            case cancelJob, orderStop, watchServer, askPeers, releaseKey, writePosition, publishMember, finished
+        }
+        private enum WatchServerCodingKeys: String, CodingKey { case atMost }
+        private enum ReleaseKeyCodingKeys: String, CodingKey { case position }
     }
 
     package enum Event: Sendable, Hashable, Codable {
@@ -42,6 +48,13 @@ package struct Shutdown: Sendable, Hashable, Codable {
         case keyReleased(WriteOutcome)
         case positionWritten
         case memberPublished
+
+        private enum CodingKeys: String, CodingKey {
+            case jobEnded, stopOrdered, checkpointWritten, nothingYet, peers, serverStopped, stopFailed, keyReleased
+            case positionWritten, memberPublished
+        }
+        private enum CheckpointWrittenCodingKeys: String, CodingKey { case _0, at }
+        private enum PeersCodingKeys: String, CodingKey { case _0, at }
     }
 
     package enum Ending: Sendable, Hashable, Codable {
@@ -50,6 +63,8 @@ package struct Shutdown: Sendable, Hashable, Codable {
         case stopped
         /// PostgreSQL still runs, so its key must stay (HA-015).
         case stopFailed(String)
+
+        private enum CodingKeys: String, CodingKey { case leftRunning, stopped, stopFailed }
 
         package enum Reason: String, Sendable, Hashable, Codable {
             case paused
@@ -78,9 +93,12 @@ package struct Shutdown: Sendable, Hashable, Codable {
         case becomingStandby(isArchiving: Bool)
         /// The rules halted before this member became part of the cluster (HA-031).
         case neverJoined
+
+        private enum CodingKeys: String, CodingKey { case handingOver, becomingStandby, neverJoined }
+        private enum BecomingStandbyCodingKeys: String, CodingKey { case isArchiving }
     }
 
-    private enum Phase: Sendable, Hashable, Codable {
+    private enum Phase: Sendable, Hashable {
         case begin
         case stopping
         case handingOver(Handover, Handing)
@@ -91,7 +109,7 @@ package struct Shutdown: Sendable, Hashable, Codable {
         case ended(Ending)
     }
 
-    private enum Handing: Sendable, Hashable, Codable {
+    private enum Handing: Sendable, Hashable {
         case ask
         case wait(Duration)
         case report(then: Duration?)

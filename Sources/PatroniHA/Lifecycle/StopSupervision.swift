@@ -11,9 +11,9 @@ import PatroniSupport
 /// quiet nor finishes before `wal_sender_timeout` (60 s). Meanwhile the primary serves no client, and keeps its key, so that
 /// no other member takes over. Such a sender is ended alone: the stop stays clean, and standbys that can be reached still get
 /// everything.
-package struct StopSupervision: Sendable, Hashable, Codable {
+package struct StopSupervision: Sendable, Hashable {
     /// What one look at the processes shows.
-    package struct Look: Sendable, Hashable, Codable {
+    package struct Look: Sendable, Hashable {
         /// Nil when `pg_control` can't be read just now.
         package var control: ControlState?
         package var clients: Int
@@ -36,7 +36,7 @@ package struct StopSupervision: Sendable, Hashable, Codable {
     }
 
     /// A process that streams to a standby.
-    package struct Sender: Sendable, Hashable, Codable {
+    package struct Sender: Sendable, Hashable {
         package var pid: Int32
         /// How far it has sent, by its process title.
         package var position: LSN?
@@ -47,7 +47,7 @@ package struct StopSupervision: Sendable, Hashable, Codable {
         }
     }
 
-    package enum Step: Sendable, Hashable, Codable {
+    package enum Step: Sendable, Hashable {
         case wait
         /// End these processes, no others.
         case endSenders([Int32])
@@ -57,7 +57,7 @@ package struct StopSupervision: Sendable, Hashable, Codable {
     }
 
     /// Why a stop gets harder; the raw value is for the agent's log.
-    package enum Cause: String, Sendable, Hashable, Codable {
+    package enum Cause: String, Sendable, Hashable {
         case limit = "primary_stop_timeout has passed"
         case clients = "clients' sessions don't end"
         case tooLong = "the stop has taken longer than a start may"
@@ -88,12 +88,12 @@ package struct StopSupervision: Sendable, Hashable, Codable {
     private var quietSince: Moment
     private var archiving: Archiving?
 
-    private struct Archiving: Sendable, Hashable, Codable {
+    private struct Archiving: Sendable, Hashable {
         var file: String
         var since: Moment
     }
 
-    private struct Progress: Sendable, Hashable, Codable {
+    private struct Progress: Sendable, Hashable {
         var position: LSN?
         var since: Moment
         var told: Moment?

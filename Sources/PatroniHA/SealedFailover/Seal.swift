@@ -11,6 +11,8 @@ package struct Seal: Sendable, Hashable, Codable {
     /// The stamp of the list on which the standby sealed.
     package var version: KeyVersion
 
+    private enum CodingKeys: String, CodingKey { case leader, version }
+
     package init(leader: MemberName, version: KeyVersion) {
         self.leader = leader
         self.version = version
@@ -56,6 +58,10 @@ package struct SealingView: Sendable, Hashable, Codable {
     package var isReplaced = false
     /// As a primary: the member that has taken its place in the key `successors`, which its heartbeats had carried.
     package var successor: MemberName?
+
+    private enum CodingKeys: String, CodingKey {
+        case missed, isMissedByAll, maySeal, seal, isSealed, isHeard, isReplaced, successor
+    }
 
     package init() {}
 }

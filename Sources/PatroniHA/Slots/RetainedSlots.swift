@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// The leader's memory of slots that were in use. Their members may come back and want to go on where they were.
-package struct RetainedSlots: Sendable, Hashable, Codable {
+package struct RetainedSlots: Sendable, Hashable {
     private var lastUsed: [String: Moment] = [:]
 
     package init() {}

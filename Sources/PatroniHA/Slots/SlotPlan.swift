@@ -4,8 +4,8 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A replication slot as the server shows it; temporary and failover slots are left out by the query.
-package struct ExistingSlot: Sendable, Hashable, Codable {
-    package enum Kind: Sendable, Hashable, Codable {
+package struct ExistingSlot: Sendable, Hashable {
+    package enum Kind: Sendable, Hashable {
         case physical
         case logical(database: String, plugin: String)
     }
@@ -39,7 +39,7 @@ package struct ExistingSlot: Sendable, Hashable, Codable {
     }
 }
 
-package enum SlotAction: Sendable, Hashable, Codable {
+package enum SlotAction: Sendable, Hashable {
     case create(String)
     /// Only on a primary; standbys get copies.
     case createLogical(String, LogicalSlot)
@@ -57,7 +57,7 @@ package enum SlotAction: Sendable, Hashable, Codable {
         }
     }
 
-    package enum DropReason: String, Sendable, Hashable, Codable {
+    package enum DropReason: String, Sendable, Hashable {
         case unknown = "it belongs to no member and is not listed in slots or ignore_slots"
         case lost = "its WAL is gone"
         case wrongKind = "it is a slot of another kind"

@@ -3,7 +3,7 @@
 import PatroniClusterModel
 
 /// A transaction's number. It begins anew after four billion, so only near ones can be compared.
-package struct TransactionID: Sendable, Hashable, Codable {
+package struct TransactionID: Sendable, Hashable {
     package let rawValue: UInt32
 
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }

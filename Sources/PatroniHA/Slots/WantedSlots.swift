@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 /// A physical slot that ought to exist.
-package struct WantedSlot: Sendable, Hashable, Codable {
+package struct WantedSlot: Sendable, Hashable {
     /// How far its consumer is known to be: an inactive slot is moved there.
     package var position: LSN?
     /// Whether its consumer is expected to be connected here; nil: anything is fine.
@@ -17,7 +17,7 @@ package struct WantedSlot: Sendable, Hashable, Codable {
 }
 
 /// A permanent logical slot: made on the primary, copied to members that may take over (HA-271).
-package struct LogicalSlot: Sendable, Hashable, Codable {
+package struct LogicalSlot: Sendable, Hashable {
     package var database: String
     package var plugin: String
     /// How far its consumer is, as the leader says; nil: the leader has no such slot.
@@ -33,7 +33,7 @@ package struct LogicalSlot: Sendable, Hashable, Codable {
 }
 
 /// The slots that ought to exist on one member (HA-263 to HA-270).
-package struct WantedSlots: Sendable, Hashable, Codable {
+package struct WantedSlots: Sendable, Hashable {
     package var physical: [String: WantedSlot] = [:]
     package var logical: [String: LogicalSlot] = [:]
     /// This member, or one that streams from it, has logical slots to protect from vacuum (HA-276).

@@ -9,6 +9,8 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
         /// The first ones of the list that are connected.
         case first
         case any
+
+        private enum CodingKeys: String, CodingKey { case first, any }
     }
 
     package var method: Method
@@ -18,6 +20,8 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     package var names: [MemberName]
     /// The list has `*`: any connected standby counts.
     package var hasAnybody: Bool
+
+    private enum CodingKeys: String, CodingKey { case method, count, names, hasAnybody }
 
     init(_ method: Method, _ count: Int, _ names: [MemberName], hasAnybody: Bool = false) {
         self.method = method

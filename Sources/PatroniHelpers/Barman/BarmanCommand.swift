@@ -14,22 +14,22 @@ struct BarmanCommand: ParsableCommand {
         abstract: "Asks Barman for a backup or another configuration, through pg-backup-api.",
         subcommands: [BarmanRecover.self, BarmanConfigSwitch.self])
 
-    @Option(help: "Where pg-backup-api answers, e.g. http://barman:7480")
+    @Option(name: .customLong("api-url"), help: "Where pg-backup-api answers, e.g. http://barman:7480")
     var apiURL: String
 
-    @Option(help: "Client certificate, when the API wants one")
+    @Option(name: .customLong("cert-file"), help: "Client certificate, when the API wants one")
     var certFile: String?
 
-    @Option(help: "The certificate's key")
+    @Option(name: .customLong("key-file"), help: "The certificate's key")
     var keyFile: String?
 
-    @Option(help: "Seconds before a question is asked again")
+    @Option(name: .customLong("retry-wait"), help: "Seconds before a question is asked again")
     var retryWait = 2
 
-    @Option(help: "How often a question is asked that has no useful answer")
+    @Option(name: .customLong("max-retries"), help: "How often a question is asked that has no useful answer")
     var maxRetries = 5
 
-    @Option(help: "Write messages there instead of to standard error")
+    @Option(name: .customLong("log-file"), help: "Write messages there instead of to standard error")
     var logFile: String?
 
     func validate() throws {

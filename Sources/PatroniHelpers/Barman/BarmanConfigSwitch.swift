@@ -38,17 +38,17 @@ struct BarmanConfigSwitch: HelperCommand {
     @Argument(help: "This member's new role; the agent says so") var role: Role
     @Argument(help: "The cluster; the agent says so") var cluster: String
 
-    @Option(help: "Barman's name of the server")
+    @Option(name: .customLong("barman-server"), help: "Barman's name of the server")
     var barmanServer: String
 
-    @Option(help: "The model to apply")
+    @Option(name: .customLong("barman-model"), help: "The model to apply")
     var barmanModel: String?
 
-    @Flag(help: "Apply none: the server's own configuration counts again")
+    @Flag(name: .customLong("reset"), help: "Apply none: the server's own configuration counts again")
     var reset = false
 
     /// Patroni requires this option, though its help names a default (TOOL-082).
-    @Option(help: "Which new roles are meant")
+    @Option(name: .customLong("switch-when"), help: "Which new roles are meant")
     var switchWhen = Occasion.promoted
 
     @Argument(parsing: .allUnrecognized, help: .hidden) var others: [String] = []

@@ -12,19 +12,19 @@ struct BarmanRecover: HelperCommand {
 
     @ParentCommand var barman: BarmanCommand
 
-    @Option(help: "Barman's name of the server whose backup it is")
+    @Option(name: .customLong("barman-server"), help: "Barman's name of the server whose backup it is")
     var barmanServer: String
 
-    @Option(help: "Which backup; whatever barman recover understands")
+    @Option(name: .customLong("backup-id"), help: "Which backup; whatever barman recover understands")
     var backupID = "latest"
 
-    @Option(help: "How Barman's machine reaches this one, e.g. \"ssh postgres@here\"")
+    @Option(name: .customLong("ssh-command"), help: "How Barman's machine reaches this one, e.g. \"ssh postgres@here\"")
     var sshCommand: String
 
     @Option(name: [.customLong("data-directory"), .customLong("datadir")], help: "Where it goes; the agent says so")
     var dataDirectory: String
 
-    @Option(help: "Seconds between two looks at how far it is")
+    @Option(name: .customLong("loop-wait"), help: "Seconds between two looks at how far it is")
     var loopWait = 10
 
     /// The agent passes every method more options than this one needs (TOOL-032).

@@ -15,12 +15,13 @@ struct WALERestoreCommand: HelperCommand {
             Exit status: 0 restored, 1 WAL-E does not answer: try again later, 2 another way is better, else WAL-E's own.
             """)
 
-    @Option(help: "The cluster; the agent says so") var scope: String
-    @Option(help: "The agent says so; not needed") var role: String?
-    @Option(help: "Where the replica goes; the agent says so") var datadir: String
-    @Option(help: "How to reach the leader; empty: there is none") var connstring: String
-    @Option(help: "How often WAL-E and the leader are asked again") var retries = 1
-    @Option(help: "The folder with WAL-E's variables, for envdir") var envdir: String
+    @Option(name: .customLong("scope"), help: "The cluster; the agent says so") var scope: String
+    @Option(name: .customLong("role"), help: "The agent says so; not needed") var role: String?
+    @Option(name: .customLong("datadir"), help: "Where the replica goes; the agent says so") var datadir: String
+    @Option(name: .customLong("connstring"), help: "How to reach the leader; empty: there is none") var connstring:
+        String
+    @Option(name: .customLong("retries"), help: "How often WAL-E and the leader are asked again") var retries = 1
+    @Option(name: .customLong("envdir"), help: "The folder with WAL-E's variables, for envdir") var envdir: String
 
     @Option(
         name: .customLong("threshold_megabytes"), help: "Copy the leader when it has written as much since the backup")

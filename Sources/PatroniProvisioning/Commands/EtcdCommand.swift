@@ -55,16 +55,22 @@ struct EtcdRestoreCommand: MachineCommand {
         })
     var file: String
 
-    @Option(help: "To restore the same file again, specify a new number, the same on every node.")
+    @Option(
+        name: .customLong("attempt"),
+        help: "To restore the same file again, specify a new number, the same on every node.")
     var attempt = 1
 
-    @Flag(help: "Accept a file without a checksum, such as a copy of etcd's member/snap/db.")
+    @Flag(
+        name: .customLong("skip-hash-check"),
+        help: "Accept a file without a checksum, such as a copy of etcd's member/snap/db.")
     var skipHashCheck = false
 
-    @Flag(help: "Continue even if no primary is running and some agents do not respond. This can lose commits.")
+    @Flag(
+        name: .customLong("force"),
+        help: "Continue even if no primary is running and some agents do not respond. This can lose commits.")
     var force = false
 
-    @Flag(name: .shortAndLong, help: "Do not prompt for confirmation.")
+    @Flag(name: [.customShort("y"), .customLong("yes")], help: "Do not prompt for confirmation.")
     var yes = false
 
     func carryOut() async throws(MachineFailure) {

@@ -21,28 +21,42 @@ struct InitCommand: MachineCommand {
 
     @OptionGroup var options: MachineOptions
 
-    @Flag(help: "Make the PostgreSQL server that runs here the first member; it is restarted once.")
+    @Flag(
+        name: .customLong("adopt"),
+        help: "Make the PostgreSQL server that runs here the first member; it is restarted once.")
     var adopt = false
 
-    @Flag(help: "With --adopt, continue although unlogged tables and sequences are reset.")
+    @Flag(
+        name: .customLong("accept-data-loss"),
+        help: "With --adopt, continue although unlogged tables and sequences are reset.")
     var acceptDataLoss = false
 
-    @Flag(help: "Commits wait for a standby once there is one: a failover loses none, and takes seconds.")
+    @Flag(
+        name: .customLong("synchronous"),
+        help: "Commits wait for a standby once there is one: a failover loses none, and takes seconds.")
     var synchronous = false
 
-    @Option(help: "The new database's locale; every machine has to have it. (default: C.UTF-8)")
+    @Option(
+        name: .customLong("locale"), help: "The new database's locale; every machine has to have it. (default: C.UTF-8)"
+    )
     var locale: String?
 
-    @Option(help: "Use this etcd: [https://]HOST:PORT,… Its login and certificates come from PATRONI_ETCD3_*.")
+    @Option(
+        name: .customLong("etcd"),
+        help: "Use this etcd: [https://]HOST:PORT,… Its login and certificates come from PATRONI_ETCD3_*.")
     var etcd: String?
 
-    @Option(help: "Use this Consul agent: [https://]HOST:PORT. Its token and certificates come from PATRONI_CONSUL_*.")
+    @Option(
+        name: .customLong("consul"),
+        help: "Use this Consul agent: [https://]HOST:PORT. Its token and certificates come from PATRONI_CONSUL_*.")
     var consul: String?
 
-    @Option(help: "Use this ZooKeeper: HOST:PORT,… Further settings come from PATRONI_ZOOKEEPER_*.")
+    @Option(
+        name: .customLong("zookeeper"),
+        help: "Use this ZooKeeper: HOST:PORT,… Further settings come from PATRONI_ZOOKEEPER_*.")
     var zookeeper: String?
 
-    @Flag(name: .shortAndLong, help: "Don't ask.")
+    @Flag(name: [.customShort("y"), .customLong("yes")], help: "Don't ask.")
     var yes = false
 
     func validate() throws {

@@ -16,15 +16,16 @@ struct JoinCommand: MachineCommand {
     @Argument(help: "The machine that made the token.")
     var machine: String
 
-    @Option(help: "As patroni init or patroni token has printed it.")
+    @Option(name: .customLong("token"), help: "As patroni init or patroni token has printed it.")
     var token: String?
 
     @Option(
-        help: "A file with the token, which keeps it out of the list of processes.", completion: .file(),
+        name: .customLong("token-file"), help: "A file with the token, which keeps it out of the list of processes.",
+        completion: .file(),
         transform: { try FileReading.text($0, limit: 4096) })
     var tokenFile: String?
 
-    @Flag(help: "Run etcd only: the third machine beside two database servers.")
+    @Flag(name: .customLong("witness"), help: "Run etcd only: the third machine beside two database servers.")
     var witness = false
 
     @OptionGroup var options: MachineOptions

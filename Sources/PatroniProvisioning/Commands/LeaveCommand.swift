@@ -12,10 +12,12 @@ struct LeaveCommand: MachineCommand {
             also undoes an init or join that has not ended.
             """)
 
-    @Flag(help: "Don't ask or tell the cluster: for its last machine, and for one that was removed already.")
+    @Flag(
+        name: .customLong("force"),
+        help: "Don't ask or tell the cluster: for its last machine, and for one that was removed already.")
     var force = false
 
-    @Flag(name: .shortAndLong, help: "Don't ask the operator.")
+    @Flag(name: [.customShort("y"), .customLong("yes")], help: "Don't ask the operator.")
     var yes = false
 
     func carryOut() async throws(MachineFailure) {
@@ -45,13 +47,19 @@ struct RemoveCommand: MachineCommand {
     @Argument(help: "Their names or addresses.")
     var machines: [String]
 
-    @Flag(help: "Recover from loss of etcd quorum by making this node the only etcd member and the leader.")
+    @Flag(
+        name: .customLong("force"),
+        help: "Recover from loss of etcd quorum by making this node the only etcd member and the leader.")
     var force = false
 
-    @Flag(help: "With --force, continue even if this node might lack committed transactions.")
+    @Flag(
+        name: .customLong("accept-data-loss"),
+        help: "With --force, continue even if this node might lack committed transactions.")
     var acceptDataLoss = false
 
-    @Flag(name: .shortAndLong, help: "Do not prompt for confirmation. This does not imply --accept-data-loss.")
+    @Flag(
+        name: [.customShort("y"), .customLong("yes")],
+        help: "Do not prompt for confirmation. This does not imply --accept-data-loss.")
     var yes = false
 
     func validate() throws {

@@ -5,21 +5,26 @@ import PatroniHTTP
 import PatroniPlatform
 
 struct MachineOptions: ParsableArguments {
-    @Option(help: "This member's name. (default: the host name, up to its first dot)")
+    @Option(name: .customLong("name"), help: "This member's name. (default: the host name, up to its first dot)")
     var name: String?
 
-    @Option(help: "The IP address at which the other machines reach this one; needed when that is not clear.")
+    @Option(
+        name: .customLong("address"),
+        help: "The IP address at which the other machines reach this one; needed when that is not clear.")
     var address: String?
 
-    @Option(help: "PostgreSQL's port. (default: 5432, or the cluster's)")
+    @Option(name: .customLong("port"), help: "PostgreSQL's port. (default: 5432, or the cluster's)")
     var port: Int?
 
     @Option(
+        name: .customLong("data-dir"),
         help: "PostgreSQL's data directory. (default: /var/lib/postgresql/CLUSTER, or /var/lib/pgsql/CLUSTER on RHEL)",
         completion: .directory)
     var dataDir: String?
 
-    @Option(help: "The folder of PostgreSQL's programs. (default: the newest, or the cluster's version)")
+    @Option(
+        name: .customLong("bin-dir"),
+        help: "The folder of PostgreSQL's programs. (default: the newest, or the cluster's version)")
     var binDir: String?
 
     func validate() throws {

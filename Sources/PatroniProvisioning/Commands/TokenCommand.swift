@@ -9,10 +9,12 @@ struct TokenCommand: MachineCommand {
         commandName: "patroni token", abstract: "Print a command with which further machines join through this one.",
         discussion: "A token gives all of the cluster's keys and passwords, to any number of machines, until it ends.")
 
-    @Option(help: "How long it is good: 90s, 30m, 24h, 7d; 30 days at most.", transform: Self.life)
+    @Option(
+        name: .customLong("valid-for"), help: "How long it is good: 90s, 30m, 24h, 7d; 30 days at most.",
+        transform: Self.life)
     var validFor: Duration?
 
-    @Flag(help: "End all tokens of this machine instead, which shuts its door.")
+    @Flag(name: .customLong("revoke"), help: "End all tokens of this machine instead, which shuts its door.")
     var revoke = false
 
     func validate() throws {

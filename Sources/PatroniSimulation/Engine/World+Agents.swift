@@ -54,7 +54,7 @@ extension World {
         let life = lives[number]
         guard !life.isDead else { return }
         trace.note(now, .member(life.member), "agent ended")
-        trace.say(now, .member(life.member), "the agent has ended: \(end)")
+        trace.say(now, .member(life.member), "the agent has ended: \(end.traceText)")
         if case .halted = end { statistics.halts += 1 }
         life.die(at: localTime(of: life))
         members[life.member].life = nil

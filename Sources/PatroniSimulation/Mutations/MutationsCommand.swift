@@ -10,14 +10,17 @@ struct MutationsCommand: ParsableCommand {
         commandName: "mutations",
         abstract: "Makes deliberate mistakes and looks for a seed that shows each.")
 
-    @Option(help: "Only the mutations whose name contains this.") var only: String?
-    @Flag(help: "Also those that no history has shown yet.") var all = false
-    @Option(help: "How many seeds at most, instead of each mutation's own limit.") var limit: Int?
-    @Option(help: "How many at a time.") var jobs = 1
+    @Option(name: .customLong("only"), help: "Only the mutations whose name contains this.") var only: String?
+    @Flag(name: .customLong("all"), help: "Also those that no history has shown yet.") var all = false
+    @Option(name: .customLong("limit"), help: "How many seeds at most, instead of each mutation's own limit.")
+    var limit: Int?
+    @Option(name: .customLong("jobs"), help: "How many at a time.") var jobs = 1
     @Option(name: .customLong("for"), help: "Looks no longer than so much time, as 90s, 8m or 2h.")
     var budget: Budget?
-    @Option(help: "The document with the table of an earlier run: its seeds are tried first.") var known: String?
-    @Option(help: "The document whose table is written anew.") var write: String?
+    @Option(
+        name: .customLong("known"), help: "The document with the table of an earlier run: its seeds are tried first.")
+    var known: String?
+    @Option(name: .customLong("write"), help: "The document whose table is written anew.") var write: String?
 
     func validate() throws {
         if write != nil, only != nil { throw ValidationError("--write is for all mutations: leave --only out") }

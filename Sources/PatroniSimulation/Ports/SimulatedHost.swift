@@ -104,7 +104,7 @@ struct Witness: AgentWitness {
         guard isNews else { return }
         let text =
             switch verdict.decision {
-            case .ask(let question): "asks: \(question)"
+            case .ask(let question): "asks: \(question.traceText)"
             case .act(let action, let reason): "\(action.words): \(reason.text(turn.observation.me))"
             case .settled(let reason, _): reason.text(turn.observation.me)
             case .halt(let reason), .withdraw(let reason): "HALT: \(reason.text(turn.observation.me))"

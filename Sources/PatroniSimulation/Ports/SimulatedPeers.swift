@@ -242,10 +242,10 @@ extension World {
         let said: FailsafeReply.Answer =
             switch answer {
             case .accepted(let position, let time): .accepted(position, for: time)
-            case .refused(let refusal): .refused("\(refusal)")
+            case .refused(let refusal): .refused(refusal.traceText)
             }
         trace.note(now, .member(to), "failsafe")
-        trace.say(now, .member(to), "tells \(members[from].name) about failsafe mode: \(said)")
+        trace.say(now, .member(to), "tells \(members[from].name) about failsafe mode: \(said.traceText)")
         send(from: to, to: from) { reply(said) }
     }
 

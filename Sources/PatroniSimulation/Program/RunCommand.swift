@@ -8,13 +8,14 @@ import Synchronization
 struct RunCommand: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "run", abstract: "Runs many histories.")
 
-    @Option(help: "How many histories; 1000 unless there is a time.") var histories: Int?
+    @Option(name: .customLong("histories"), help: "How many histories; 1000 unless there is a time.") var histories:
+        Int?
     @Option(name: .customLong("for"), help: "No more than fit into so much time, as 90s, 8m or 2h.")
     var budget: Budget?
-    @Option(help: "The first seed.") var from: UInt64 = 1
-    @Option(help: "How many at a time.") var jobs = 1
-    @Option(help: "What the histories are about.") var mode = Mode.mixed
-    @Flag(help: "Only the seeds that once broke a promise.") var onceFailed = false
+    @Option(name: .customLong("from"), help: "The first seed.") var from: UInt64 = 1
+    @Option(name: .customLong("jobs"), help: "How many at a time.") var jobs = 1
+    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = Mode.mixed
+    @Flag(name: .customLong("once-failed"), help: "Only the seeds that once broke a promise.") var onceFailed = false
 
     private static let reportEvery = 10_000
 

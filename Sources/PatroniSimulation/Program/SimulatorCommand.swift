@@ -23,7 +23,7 @@ struct ReplayHistoryCommand: ParsableCommand {
         commandName: "replay", abstract: "Tells the story of one history.")
 
     @Argument(help: "The seed.") var seed: UInt64
-    @Option(help: "What the histories are about.") var mode = Mode.mixed
+    @Option(name: .customLong("mode"), help: "What the histories are about.") var mode = Mode.mixed
 
     func run() throws {
         let plan = HistoryPlan(seed: seed, mode: mode)

@@ -93,7 +93,7 @@ extension World {
         case ClusterKey.leader:
             trace.say(now, .store, value.map { "the leader key is \($0)'s" } ?? "the leader key is gone")
         case ClusterKey.sync: trace.say(now, .store, "sync: \(store.cluster.sync.json.text())")
-        case ClusterKey.initialize: trace.say(now, .store, "initialize: \(store.cluster.initialize)")
+        case ClusterKey.initialize: trace.say(now, .store, "initialize: \(store.cluster.initialize.traceText)")
         case ClusterKey.configuration, ClusterKey.failover, ClusterKey.history, ClusterKey.successors:
             trace.say(now, .store, "\(event.key): \(value ?? "")")
         default: break

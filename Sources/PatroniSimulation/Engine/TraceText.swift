@@ -1,0 +1,59 @@
+// How values appear in a replayed history. The texts are explicit, so that renaming a Swift case does not change a trace.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniLoop
+
+extension Question {
+    var traceText: String {
+        switch self {
+        case .statusOfPeers: "statusOfPeers"
+        case .failsafe(let members, by: let deadline): "failsafe(\(members), by: \(deadline))"
+        case .upstream(.nobody): "upstream(FollowTarget.nobody)"
+        case .upstream(.member(let name)): "upstream(FollowTarget.member(\(name)))"
+        case .upstream(.remote): "upstream(FollowTarget.remote)"
+        case .whoHears(let leader, let members): "whoHears(\(leader), \(members))"
+        case .liveness: "liveness"
+        }
+    }
+}
+
+extension FailsafeReply.Answer {
+    var traceText: String {
+        switch self {
+        case .accepted(let lsn, for: let duration):
+            "accepted(\(lsn.debugDescription), for: \(duration.debugDescription))"
+        case .refused(let reason): "refused(\(reason.debugDescription))"
+        case .silent(let reason): "silent(\(reason.debugDescription))"
+        }
+    }
+}
+
+extension FailsafeRefusal {
+    var traceText: String {
+        switch self {
+        case .leadsItself: "leadsItself"
+        case .otherLeader(let name): "otherLeader(\(name))"
+        }
+    }
+}
+
+extension InitializeKey {
+    var traceText: String {
+        switch self {
+        case .absent: "absent"
+        case .inProgress: "inProgress"
+        case .done(let identifier): "done(\(identifier))"
+        case .invalid(let text): "invalid(\(text.debugDescription))"
+        }
+    }
+}
+
+extension AgentEnd {
+    var traceText: String {
+        switch self {
+        case .asked: "asked"
+        case .halted(let reason): "halted(\(reason.debugDescription))"
+        }
+    }
+}
