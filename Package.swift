@@ -135,6 +135,7 @@ let package = Package(
                 subprocess, systemPackage,
             ]),
         tests("SimulationTests", ["PatroniSimulation", "PatroniPostgres", "PatroniPlatform", "PatroniDiagnostics"]),
+        tests("CompatibilityTests", ["patroni", "patronictl", "PatroniProvisioning", "PatroniWALRecovery"]),
         tests("TidyTests", ["PatroniDiagnostics", "PatroniConfiguration"]),
     ]
 )

@@ -34,7 +34,7 @@ import Testing
         return record
     }
 
-    private static func log() throws -> FlightLog {
+    static func log() throws -> FlightLog {
         var log = FlightLog()
         _ = log.note(try turn("p0", at: 0), role: .replica)
         _ = log.note(try turn("p2", at: 60), role: .replica)

@@ -1,0 +1,84 @@
+// Files that the agent of an earlier version has left in or beside the data directory.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+import PatroniWAL
+import PatroniWALRecovery
+import TestSupport
+import Testing
+
+@testable import PatroniConfiguration
+@testable import PatroniPostgres
+
+@Suite("Files of the agent") struct StoredFileTests {
+    private let directory: ScratchDirectory
+    private var dataDirectory: String { directory.path + "/data" }
+    private var layout: UpgradeLayout { UpgradeLayout(dataDirectory: dataDirectory) }
+
+    init() throws { directory = try ScratchDirectory() }
+
+    @Test func `the lease file`() throws {
+        let text = try Fixture("1e52079b/patroni.lease").text()
+        let note = try #require(LeaseNote(text, of: "a", boot: "BOOT"))
+        #expect(note.text(boot: "BOOT") == text)
+    }
+
+    @Test func `the seal file`() throws {
+        let text = try Fixture("647a002b/patroni.seal").text()
+        #expect(Seal(text, of: "b")?.text(of: "b") == text)
+    }
+
+    @Test(arguments: ["1e52079b", "647a002b"]) func `the record of kept WAL`(_ commit: String) throws {
+        let stored = try JSON.parse(try Fixture("\(commit)/lost.json").text())
+        let tail = try #require(LostTail(json: stored))
+        #expect(stored.paths(missingFrom: .object(tail.json)) == [])
+    }
+
+    @Test func `the catalog of kept WAL`() throws {
+        for line in try Fixture("647a002b/catalog.jsonl").lines() {
+            let stored = try JSON.parse(line)
+            #expect(stored.paths(missingFrom: try JSON(encoding: stored.decoded(KeptCatalog.self))) == [])
+        }
+    }
+
+    @Test func `the table definitions that preceded the catalog`() throws {
+        let text = try Fixture("1e52079b/tables.json").text()
+        let rewritten = try directory.rewrite(
+            text, as: "tables.json", read: { try KeptTables(in: directory.path) },
+            write: { try $0.write(in: directory.path) })
+        let (old, new) = (try JSON.parse(text)["files"], try JSON.parse(rewritten)["files"])
+        #expect(try #require(old).paths(missingFrom: new) == [])
+    }
+
+    @Test func `the marker of a converted cluster`() throws {
+        let text = try Fixture("647a002b/converted.json").text()
+        let rewritten = try directory.rewrite(
+            text, as: "data.upgrade/converted", read: { ConvertedDatabase.read(in: layout) },
+            write: { try $0?.write(in: layout) })
+        #expect(rewritten == text)
+    }
+
+    @Test func `the record of a retired data directory`() throws {
+        for text in try Fixture("647a002b/retired.jsonl").lines() {
+            let rewritten = try directory.rewrite(
+                text, as: "data.retired", read: { RetiredData.read(in: layout) },
+                write: { try RetiredData.record($0, in: layout) })
+            #expect(rewritten == text)
+        }
+    }
+
+    @Test func `the bin_dir override after an upgrade`() throws {
+        let text = try Fixture("1e52079b/data.bin_dir").text()
+        try directory.write(text, to: "data.bin_dir")
+        #expect(ProgramsNote.read(dataDirectory)?.text == text)
+    }
+
+    @Test func `the record of an unfinished clone`() throws {
+        let text = try Fixture("647a002b/data.copying").text()
+        let rewritten = try directory.rewrite(
+            text, as: "data.copying", read: { CopyRecord.read(dataDirectory) },
+            write: { try $0?.write(dataDirectory) })
+        #expect(rewritten == text)
+    }
+}
