@@ -19,7 +19,9 @@ import Testing
     private func set(_ names: String?, on database: LocalDatabase) async -> Bool {
         let end = soon()
         while time.now < end {
-            if (try? await database.setSynchronousNames(.managed(names), by: soon())) != nil { return true }
+            if (try? await database.server.synchronous.setSynchronousNames(.managed(names), by: soon())) != nil {
+                return true
+            }
         }
         return false
     }
@@ -28,24 +30,24 @@ import Testing
         let lab = try await OwnPostgres()
         let database = lab.database
         do {
-            try await database.start(.primary, timeout: .seconds(60))
+            try await database.server.postmaster.start(.primary, timeout: .seconds(60))
             let client = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
             #expect(await set("gone", on: database))
-            #expect(await database.waitingPostmaster != nil)
+            #expect(await database.synchronous.verifiedPostmaster != nil)
             let commit = "SELECT pg_logical_emit_message(true, '', '')"
             await #expect(throws: SQLError.self, "nobody is there to confirm it") {
                 try await client.query(commit, by: time.now + .seconds(1))
             }
             #expect(await set(nil, on: database))
-            #expect(await database.waitingPostmaster == nil)
+            #expect(await database.synchronous.verifiedPostmaster == nil)
             let other = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
             _ = try await other.query(commit, by: soon())
-            try await database.stop(.fast, by: nil)
-            try await database.start(.standby(.nobody), timeout: .seconds(60))
+            try await database.server.postmaster.stop(.fast, by: nil)
+            try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
             let standby = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon())
             try await standby.execute("ALTER SYSTEM SET synchronous_standby_names = ''", by: soon())
             await #expect(throws: JobFailure.self, "ALTER SYSTEM overrides the agent's value") {
-                try await database.setSynchronousNames(.managed("*"), by: soon())
+                try await database.server.synchronous.setSynchronousNames(.managed("*"), by: soon())
             }
             try await standby.execute("ALTER SYSTEM RESET synchronous_standby_names", by: soon())
             #expect(await set("ANY 1 (beta,gamma)", on: database))

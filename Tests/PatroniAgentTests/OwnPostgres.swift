@@ -8,6 +8,7 @@ import PatroniSupport
 import TestSupport
 import Testing
 
+@testable import PatroniAgent
 @testable import PatroniClusterModel
 @testable import PatroniPostgres
 
@@ -53,9 +54,9 @@ struct OwnPostgres {
             try #require(made.isSuccess, "\(made.errorOutput)")
         }
         settings = keeper.local.postgres
-        database = LocalDatabase(
-            keeper.local, cluster: keeper.cluster, time: SystemTime(), logger: logger)
-        await database.use(programs)
+        database = await DatabaseFactory.make(
+            BaseComponents(
+                keeper.local, cluster: keeper.cluster, time: SystemTime(), logger: logger, programs: programs))
     }
 
     /// PostgreSQL's programs, with a postmaster that takes two seconds to start: time enough to call it off.
@@ -70,11 +71,7 @@ struct OwnPostgres {
     }
 
     func remove() async {
-        try? await database.stop(.immediate, by: SystemTime().now + .seconds(10))
+        try? await database.server.postmaster.stop(.immediate, by: SystemTime().now + .seconds(10))
         try? FileTree.remove(directory)
     }
-}
-
-extension LocalDatabase {
-    fileprivate func use(_ programs: PostgresPrograms) { self.programs = programs }
 }

@@ -17,15 +17,15 @@ import Testing
     private let cluster = ClusterSettings()
 
     private func look(_ database: LocalDatabase) async -> ServerStatus {
-        await database.observe(leaderTimeline: nil, by: time.now + .seconds(20)).status
+        await database.server.monitor.observe(leaderTimeline: nil, by: time.now + .seconds(20)).status
     }
 
     /// New lines for pg_hba.conf, as `edit-config` brings them; afterwards everybody has to log in anew.
     private func use(_ lines: [String], _ lab: OwnPostgres) async {
         var settings = lab.settings
         settings.hba = lines
-        await lab.database.apply(settings, cluster: cluster, force: false)
-        await lab.database.closeConnections()
+        await lab.database.server.configuration.apply(settings, cluster: cluster, force: false)
+        await lab.database.base.connections.closeAll()
     }
 
     /// The reload takes PostgreSQL a moment.
@@ -34,13 +34,13 @@ import Testing
         while true {
             let status = await look(database)
             if isSo(status) || time.now >= end { return status }
-            await database.closeConnections()
+            await database.base.connections.closeAll()
             await time.sleep(until: time.now + .milliseconds(50))
         }
     }
 
     private func check(_ lab: OwnPostgres) async throws {
-        try await lab.database.start(.primary, timeout: .seconds(60))
+        try await lab.database.server.postmaster.start(.primary, timeout: .seconds(60))
         let before = await look(lab.database)
         #expect(before.isPrimary && before.refusal == nil)
 
@@ -62,14 +62,14 @@ import Testing
         #expect(open.isPrimary && open.refusal == nil)
 
         // A standby that refuses us tells by replication where it is, and is promoted without a login.
-        try await lab.database.stop(.fast, by: time.now + .seconds(60))
-        try await lab.database.start(.standby(.nobody), timeout: .seconds(60))
+        try await lab.database.server.postmaster.stop(.fast, by: time.now + .seconds(60))
+        try await lab.database.server.postmaster.start(.standby(.nobody), timeout: .seconds(60))
         await use(["host replication all 127.0.0.1/32 trust"], lab)
         let standby = await eventually(lab.database) { $0.refusal != nil }
         #expect(standby.running?.standby != nil)
         #expect(try #require(standby.running).position > position)
         let claim = TimelineClaim(own: Timeline(1), in: nil, wasStandbyCluster: false)
-        try await lab.database.promote(claim, by: time.now + .seconds(60)) {}
+        try await lab.database.server.postmaster.promote(claim, by: time.now + .seconds(60)) {}
         let promoted = await look(lab.database)
         #expect(promoted.isPrimary && promoted.refusal != nil)
     }

@@ -26,14 +26,16 @@ import Testing
     @Test func `a restart that others have made necessary shows until it is over or taken back`() async throws {
         let lab = try await OwnPostgres()
         let database = lab.database
-        func pending() async -> JSONObject { await database.observe(leaderTimeline: nil, by: soon).pendingRestart }
+        func pending() async -> JSONObject {
+            await database.server.monitor.observe(leaderTimeline: nil, by: soon).pendingRestart
+        }
         func tell(_ statement: String) async throws {
             let connection = try await SQLConnection.open(lab.settings.localConnection(.patroni), by: soon)
             _ = try await connection.query(statement, by: soon)
             _ = try await connection.query("SELECT pg_reload_conf()", by: soon)
             await connection.close()
         }
-        try await database.start(.primary, timeout: .seconds(100))
+        try await database.server.postmaster.start(.primary, timeout: .seconds(100))
         #expect(await pending().isEmpty)
         try await tell("ALTER SYSTEM SET max_files_per_process = 1234")
         try await eventually("it shows") {

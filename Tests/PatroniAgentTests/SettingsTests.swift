@@ -28,17 +28,19 @@ import Testing
     @Test func `what ALTER SYSTEM has changed waits for a restart after a reload, and no longer`() async throws {
         let lab = try await OwnPostgres()
         let (database, cluster) = (lab.database, ClusterSettings())
-        func pending() async -> JSONObject { await database.observe(leaderTimeline: nil, by: soon).pendingRestart }
-        try await database.start(.primary, timeout: .seconds(100))
-        let connection = try await database.workConnection(by: soon)
+        func pending() async -> JSONObject {
+            await database.server.monitor.observe(leaderTimeline: nil, by: soon).pendingRestart
+        }
+        try await database.server.postmaster.start(.primary, timeout: .seconds(100))
+        let connection = try await database.base.connections.maintenanceConnection(by: soon)
         _ = try await connection.query("ALTER SYSTEM SET shared_buffers = '64MB'", by: soon)
         #expect(await pending().isEmpty)
-        await database.apply(lab.settings, cluster: cluster, force: true)
+        await database.server.configuration.apply(lab.settings, cluster: cluster, force: true)
         try await eventually("the change is seen") {
             await pending() == ["shared_buffers": ["old_value": "128MB", "new_value": "64MB"]]
         }
-        try await database.stop(.fast, by: nil)
-        try await database.start(.primary, timeout: .seconds(100))
+        try await database.server.postmaster.stop(.fast, by: nil)
+        try await database.server.postmaster.start(.primary, timeout: .seconds(100))
         #expect(await pending().isEmpty)
         await lab.remove()
     }
@@ -62,11 +64,11 @@ import Testing
             "restored": ["command": .string("\(lab.directory)/script restore"), "no_params": true]
         ]
         bootstrap.postBootstrap = "\(lab.directory)/script"
-        async let making: Void = lab.database.bootstrap(bootstrap)
+        async let making: Void = lab.database.server.bootstrapper.bootstrap(bootstrap)
         try await eventually("the script runs") { FileReading.exists("\(lab.directory)/data/asked") }
         var settings = lab.settings
         settings.parameters["work_mem"] = "5MB"
-        await lab.database.apply(settings, cluster: ClusterSettings(), force: true)
+        await lab.database.server.configuration.apply(settings, cluster: ClusterSettings(), force: true)
         #expect(try FileReading.text(access).contains("samehost"))
         try AtomicFile.write("\(lab.directory)/data/go", "")
         try await making

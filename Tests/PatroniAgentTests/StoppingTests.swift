@@ -22,29 +22,31 @@ import Testing
     @Test func `what was called off ends PostgreSQL by no SIGKILL`() async throws {
         let lab = try await OwnPostgres()
         do {
-            try await lab.database.start(.primary, timeout: .seconds(600))
-            let primary = try #require(await lab.database.postmaster)
+            try await lab.database.server.postmaster.start(.primary, timeout: .seconds(600))
+            let primary = try #require(await lab.database.base.tracker.postmaster)
             try await Task { [soon] in
                 withUnsafeCurrentTask { $0?.cancel() }
-                try await lab.database.end(primary, .immediate, by: soon)
+                try await ShutdownSupervisor(lab.database.base).shutDown(primary, .immediate, by: soon)
             }.value
             #expect(hasShutDown(primary))
 
             // As at the end of an agent that is promoting: the key is still ours.
-            try await lab.database.start(.standby(.nobody), timeout: .seconds(600))
-            let standby = try #require(await lab.database.postmaster)
+            try await lab.database.server.postmaster.start(.standby(.nobody), timeout: .seconds(600))
+            let standby = try #require(await lab.database.base.tracker.postmaster)
             let permission = Permission()
             permission.limitPrimary(until: soon)
             let promotion = Task { [soon] in
                 await Permission.$current.withValue(permission) {
-                    _ = try? await lab.database.promote(TimelineClaim(own: Timeline(1), in: nil), by: soon) {
+                    _ = try? await lab.database.server.postmaster.promote(
+                        TimelineClaim(own: Timeline(1), in: nil), by: soon
+                    ) {
                         permission.callOff()
                         withUnsafeCurrentTask { $0?.cancel() }
                     }
                 }
             }
             await promotion.value
-            try await lab.database.stop(.fast, by: nil)
+            try await lab.database.server.postmaster.stop(.fast, by: nil)
             #expect(hasShutDown(standby))
         } catch {
             await lab.remove()

@@ -104,11 +104,10 @@ import Testing
         let local = try place.configuration(postgres: #", "bin_dir": "/nowhere/bin""#).local
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let time = SystemTime()
-        let database = LocalDatabase(
-            local, cluster: ClusterSettings(), time: time,
-            logger: logger)
+        let database = await DatabaseFactory.make(
+            BaseComponents(local, cluster: ClusterSettings(), time: time, logger: logger))
         let failure = await #expect(throws: JobFailure.self) {
-            try await database.bootstrap(try #require(local.bootstrap))
+            try await database.server.bootstrapper.bootstrap(try #require(local.bootstrap))
         }
         #expect(failure?.explanation.contains("/nowhere/bin/postgres") == true, "\(failure as Any)")
         #expect(failure?.explanation.hasSuffix("is postgresql.bin_dir right?") == true, "\(failure as Any)")

@@ -49,13 +49,11 @@ extension TestMember {
             ],
         ])
         configuration.postgres = server.settings
-        let database = LocalDatabase(configuration, cluster: ClusterSettings(), time: time, logger: logger)
-        await database.replacePrograms(programs)
-        await database.findPostmaster(by: soon())
+        let base = await BaseComponents(
+            configuration, cluster: ClusterSettings(), time: time, logger: logger, programs: programs)
+        let lostWAL = await LostWALKeeper(base)
+        let database = await LocalDatabase(base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL))
+        await database.postmaster.adoptRunningServer(by: soon())
         return database
     }
-}
-
-extension LocalDatabase {
-    fileprivate func replacePrograms(_ programs: PostgresPrograms) { self.programs = programs }
 }

@@ -43,20 +43,22 @@ import Testing
 
             try restore(to: "good")
             let refusal = await #expect(throws: JobFailure.self) {
-                try await database.start(.standby(.member(Member(name: "one"))), timeout: .seconds(100))
+                try await database.server.postmaster.start(
+                    .standby(.member(Member(name: "one"))), timeout: .seconds(100))
             }
             #expect(refusal?.explanation.contains("recovery_target_name = 'good'") == true)
-            try await database.start(.standby(.nobody), timeout: .seconds(100))
+            try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
             #expect(try await two.value("SELECT n FROM t") == "1")
             #expect(try await two.value("SELECT pg_is_in_recovery()") == "t")
             try await eventually("the new timeline") {
-                await database.observe(leaderTimeline: nil, by: soon()).beginning?.reason == "at restore point \"good\""
+                await database.server.monitor.observe(leaderTimeline: nil, by: soon()).beginning?.reason
+                    == "at restore point \"good\""
             }
 
-            try await database.stop(.fast, by: nil)
+            try await database.server.postmaster.stop(.fast, by: nil)
             try restore(to: "absent")
             await #expect(throws: JobFailure.self) {
-                try await database.start(.standby(.nobody), timeout: .seconds(100))
+                try await database.server.postmaster.start(.standby(.nobody), timeout: .seconds(100))
             }
             #expect(RecoveryTarget.pending(in: files)?.description == "recovery_target_name = 'absent'")
         }

@@ -35,10 +35,11 @@ import Testing
             try await two.startFollowing(one)
             let standby = try await two.database()
             try await eventually("the standby to report that it is streaming") {
-                await standby.observe(leaderTimeline: nil, by: soon()).status.running?.isStreaming == true
+                await standby.server.monitor.observe(leaderTimeline: nil, by: soon()).status.running?.isStreaming
+                    == true
             }
 
-            let connection = try await standby.workConnection(by: soon())
+            let connection = try await standby.base.connections.maintenanceConnection(by: soon())
             let rows = try await RunningSettings.read(Array(Self.defaults.keys), connection, by: soon())
             #expect(Dictionary(uniqueKeysWithValues: rows.map { ($0.name, $0.setting) }) == Self.defaults)
             #expect(try await connection.query("SELECT current_user", by: soon()).first?[0] == "admin")

@@ -31,8 +31,8 @@ import Testing
         let wishes = SlotWishes(
             cluster: cluster, me: member, tags: Tags(), settings: ClusterSettings(), isLeader: member == primary.name,
             mayCleanHorizons: true)
-        await database.reconcileSlots(wishes, by: soon())
-        return await database.observe(leaderTimeline: nil, by: soon())
+        await database.server.slots.reconcileSlots(wishes, by: soon())
+        return await database.server.monitor.observe(leaderTimeline: nil, by: soon())
     }
 
     @Test func `a missing database affects only its own slot, and a user's slot is kept`() async throws {

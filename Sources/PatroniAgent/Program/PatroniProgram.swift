@@ -52,7 +52,7 @@ struct PatroniProgram: Sendable {
         let signals = try signalStream()
         let guards = await LeaseGuards(local, configuration.cluster, time: time)
         if let obstacle = await guards.obstacleToStart { throw StartFailure(obstacle) }
-        var parts = try makeParts(guards)
+        var parts = try await makeParts(guards)
         let recorder = await offPool { [settings = local.flightRecord] in
             FlightRecorder(settings, logger: Logger(label: "patroni.flight"))
         }
@@ -135,7 +135,7 @@ struct PatroniProgram: Sendable {
         }
     }
 
-    private func makeParts(_ guards: LeaseGuards) throws(StartFailure) -> Agent.Parts {
+    private func makeParts(_ guards: LeaseGuards) async throws(StartFailure) -> Agent.Parts {
         let store: any ConfigurationStore
         do throws(StoreFailure) {
             store = try StoreFactory.make(
@@ -152,13 +152,14 @@ struct PatroniProgram: Sendable {
                 status.current.identity
             }
         } catch { throw StartFailure("ctl: \(error)") }
-        let database = LocalDatabase(
-            local, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
-            guards: guards)
+        let database = await DatabaseFactory.make(
+            BaseComponents(
+                local, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
+                guards: guards))
         let citus = try citusPart(database)
         var parts = Agent.Parts(
             time: time, store: HomeSeekingStore(store, of: local, time: time, logger: Logger(label: "patroni.dcs")),
-            server: ManagedServer(database), members: members, callbacks: database.callbacks,
+            server: database.server, members: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: RealHost(
                 reports: reports, access: .init(store: store, groups: citus?.groups, members: members)))

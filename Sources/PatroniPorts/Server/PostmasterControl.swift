@@ -6,7 +6,7 @@ import PatroniSupport
 
 /// Controls the processes of the local server.
 package protocol PostmasterControl: Sendable {
-    /// Starts the server and waits until it accepts connections. If `timeout` passes first, a replica continues to start and the
+    /// Starts the server and waits until it accepts connections. If `timeout` passes first, the server continues to start and the
     /// method returns normally.
     func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure)
     /// Stops the server and waits for it to exit. Stopping a stopped server succeeds.

@@ -3,10 +3,11 @@
 import Logging
 import PatroniClusterModel
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 
 /// Does what ``CitusKeeper`` says, on a connection of its own.
-actor CitusNodes {
+actor CitusNodes: CitusNodeTable {
     /// Opens a connection to the database that Citus is in.
     typealias Opening = @Sendable (_ deadline: Moment) async throws(SQLError) -> SQLConnection
 

@@ -5,7 +5,7 @@ import PatroniConfiguration
 import PatroniPlatform
 
 /// This member's PostgreSQL as the configuration describes it. A plain value: make a new one after a reload.
-struct LocalServer: Sendable, Equatable {
+package struct LocalServer: Sendable, Equatable {
     var scope: String
     var name: MemberName
     var settings: PostgresSettings

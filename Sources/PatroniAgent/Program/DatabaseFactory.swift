@@ -1,0 +1,11 @@
+// Connects the PostgreSQL components with lost-WAL recovery and major upgrades.
+
+import PatroniPostgres
+
+enum DatabaseFactory {
+    @PostgresActor
+    static func make(_ base: BaseComponents) -> LocalDatabase {
+        let lostWAL = LostWALKeeper(base)
+        return LocalDatabase(base, lostWAL: lostWAL, upgrader: MajorUpgrader(base, lostWAL: lostWAL))
+    }
+}

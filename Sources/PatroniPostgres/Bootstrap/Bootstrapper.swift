@@ -1,0 +1,202 @@
+// Creates the data directory of a new cluster or a replica, and removes it.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+struct Bootstrapper {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let time: any TimeSource
+    private let log: Logger
+    private let controller: PostmasterController
+    private let launcher: ServerLauncher
+    private let configuration: ConfigurationManager
+    private let preparer: DataDirectoryPreparer
+
+    init(
+        _ base: BaseComponents, controller: PostmasterController, launcher: ServerLauncher,
+        configuration: ConfigurationManager
+    ) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        time = base.time
+        log = base.log
+        self.controller = controller
+        self.launcher = launcher
+        self.configuration = configuration
+        preparer = DataDirectoryPreparer(base)
+    }
+
+    // MARK: a new cluster
+
+    func bootstrap(_ settings: BootstrapSettings) async throws(JobFailure) {
+        let initialSettings = instance.settings
+        try await writer.duringBootstrap { () async throws(JobFailure) in try await createCluster(settings) }
+        // A reload during the bootstrap was not written to the files.
+        if instance.settings != initialSettings { await configuration.reconcile(force: true) }
+    }
+
+    func setAsideFailedBootstrap() async {
+        try? await controller.stop(.immediate, by: time.now + .seconds(10))
+        let directory = instance.settings.dataDirectory
+        guard await offPool({ FileReading.exists(directory) }) else { return }
+        do throws(RemovalError) {
+            let destination = try await DataDirectoryRemoval.putAside(directory)
+            log.warning("what an attempt that failed has left is now in \(destination)")
+        } catch { log.error("what an attempt that failed has left could not be put aside: \(error)") }
+    }
+
+    private func createCluster(_ settings: BootstrapSettings) async throws(JobFailure) {
+        try await instance.readVersionFromBinaries()
+        try await preparer.correctPermissions()
+        if await offPool({ [directory = instance.settings.dataDirectory] in UnfinishedCopy.isIn(directory) }) {
+            // The unfinished clone belongs to a cluster that apparently no longer exists, and initdb needs an empty directory.
+            await setAsideFailedBootstrap()
+        }
+        let isRecovered = try await runMethod(
+            Bootstrap(server: try await instance.server(), settings: settings, programs: instance.programs))
+        instance.invalidateVersion()
+        let server = try await instance.server()
+        let bootstrap = Bootstrap(
+            server: server, settings: settings, programs: instance.programs, isRecovered: isRecovered)
+        var pending = PendingRestart()
+        let parameters = await launcher.raiseForExistingSlots(ServerParameters.wanted(server), &pending)
+        try await launcher.launch(server, bootstrap.firstConfiguration(parameters), timeout: .seconds(3600))
+        try await waitForEndOfRecovery()
+        do throws(BootstrapError) {
+            try await BootstrapUsers(server: server, programs: instance.programs).create(
+                instance.settings.localConnection(.patroni), hook: settings.postBootstrap, by: .distantFuture)
+            // In a restored database, Citus is already set up.
+            if !bootstrap.plan.isCustom { try await CitusSetup(instance.settings)?.run(by: .distantFuture) }
+        } catch { throw JobFailure(error.description) }
+        try await applyRegularConfiguration(bootstrap, server)
+        try? await controller.checkpoint(by: time.now + .seconds(60))
+    }
+
+    /// Runs initdb or the custom bootstrap method. If the method starts a server, the agent must not adopt it or rewrite its files.
+    private func runMethod(_ bootstrap: Bootstrap) async throws(JobFailure) -> Bool {
+        try await tracker.withDiscoverySuspended { () async throws(JobFailure) -> Bool in
+            do throws(BootstrapError) { return try await bootstrap.run() } catch {
+                await LeftoverServer.find(in: instance.settings.dataDirectory, programs: instance.programs)?.abort()
+                throw JobFailure(error.description)
+            }
+        }
+    }
+
+    /// Waits until the new server accepts writes. A restored backup has to complete its recovery first (HA-050).
+    private func waitForEndOfRecovery() async throws(JobFailure) {
+        var lastError = ""
+        while !Task.isCancelled {
+            guard tracker.isRunning else {
+                let server = try await instance.server()
+                throw await launcher.diagnoseFailedStart(
+                    ServerParameters.launch(server, writer.written), server, status: nil, previousLogList: nil)
+            }
+            do throws(SQLError) {
+                if try await connections.status.running(by: time.now + .seconds(2)).isPrimary { return }
+            } catch  where error.description != lastError {
+                lastError = error.description
+                // Rejections are normal while PostgreSQL starts, but each distinct error is logged once in case it persists.
+                log.info("waiting for the new PostgreSQL to accept writes: \(lastError)")
+            } catch {}
+            await time.sleep(until: time.now + .milliseconds(50))
+        }
+        throw JobFailure("called off")
+    }
+
+    /// Replaces the temporary configuration of the first start (HA-062).
+    private func applyRegularConfiguration(_ bootstrap: Bootstrap, _ server: LocalServer) async throws(JobFailure) {
+        let parameters = ServerParameters.wanted(server)
+        let change: ConfigurationChange
+        do throws(BootstrapError) { change = try await bootstrap.finish(parameters) } catch {
+            throw JobFailure(error.description)
+        }
+        writer.recordBootstrap(parameters: parameters)
+        if bootstrap.plan.disablesHotStandby || parameters["hba_file"] != nil && bootstrap.plan.isCustom {
+            try await controller.stop(.fast, by: nil)
+            try await controller.start(.primary, timeout: .seconds(3600))
+        } else if change.needsReload {
+            try tracker.reload()
+            await connections.closeAll()
+        }
+    }
+
+    // MARK: a replica
+
+    func clone(from source: Member?) async throws(JobFailure) {
+        try await clone(from: source, onlyBaseBackup: false)
+    }
+
+    func cloneByBaseBackup(of leader: Member) async throws(JobFailure) {
+        try await clone(from: leader, onlyBaseBackup: true)
+    }
+
+    func clone(from remote: RemoteSource) async throws(JobFailure) {
+        try await createReplica { creation throws(ReplicaCreationError) in try await creation.create(from: remote) }
+    }
+
+    func canCloneWithoutLeader() async -> Bool {
+        // The result does not depend on the version, which is unknown without a data directory.
+        ReplicaCreation(
+            instance.server(version: 0), instance.programs, in: instance.cluster.standbyCluster, logger: log, time: time
+        ).worksWithoutMember
+    }
+
+    private func clone(from source: Member?, onlyBaseBackup: Bool) async throws(JobFailure) {
+        try await createReplica { creation throws(ReplicaCreationError) in
+            try await creation.create(from: source?.endpoint, onlyBaseBackup: onlyBaseBackup)
+        }
+    }
+
+    private func createReplica(
+        by copy: (ReplicaCreation) async throws(ReplicaCreationError) -> String
+    ) async throws(JobFailure) {
+        try await instance.readVersionFromBinaries()
+        try await preparer.correctPermissions()
+        var relaying = instance.programs
+        relaying.defaultOutput = .relayed
+        let creation = ReplicaCreation(
+            try await instance.server(), relaying, in: instance.cluster.standbyCluster, logger: log, time: time)
+        do throws(ReplicaCreationError) { _ = try await copy(creation) } catch { throw JobFailure(error.description) }
+        do throws(PostmasterError) {
+            try await LeftoverServer.find(in: instance.settings.dataDirectory, programs: instance.programs)?.shutDown()
+        } catch { throw JobFailure(error.description) }
+        instance.invalidateVersion()
+        writer.invalidateRecovery()
+        try await discardRecoveryTarget()
+    }
+
+    /// Removes a recovery target that a replica creation method has set, because the replica has to follow the leader.
+    private func discardRecoveryTarget() async throws(JobFailure) {
+        guard let server = try? await instance.server(), await writer.pendingRecoveryTarget(server) != nil else {
+            return
+        }
+        do throws(FileError) { try await ServerConfiguration(server).removeRecovery() } catch {
+            throw JobFailure(error.description)
+        }
+    }
+
+    // MARK: removal
+
+    func removeDataDirectory() async throws(JobFailure) {
+        if let refusal = Permission.current.refusal(at: time.now) {
+            throw JobFailure("the data directory was not removed: \(refusal)")
+        }
+        do throws(RemovalError) {
+            let outcome = try await DataDirectoryRemoval.remove(instance.settings.dataDirectory)
+            for warning in outcome.complaints { log.warning("\(warning)") }
+        } catch { throw JobFailure(error.description) }
+        instance.invalidateVersion()
+    }
+}
+
+extension Bootstrapper: Bootstrapping {}

@@ -1,0 +1,96 @@
+// The agent's connections to the local PostgreSQL server.
+
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniSupport
+
+/// Owns three persistent connections, so that slow work on one cannot delay the others, and the address at which they connect.
+@PostgresActor
+package final class ServerConnections {
+    private let instance: LocalInstance
+    private let time: any TimeSource
+
+    /// The connection for the status queries of the HA loop.
+    let status: Inspection
+    /// The connection for the REST API.
+    let api: Inspection
+    /// The connection for statements that can take longer than a status query.
+    private var maintenance: SQLConnection?
+    private let maintenanceLogin: BackgroundLogin
+    /// The address of the running server, if the settings specify a different address for its next start (CFG-283).
+    private(set) var runningAddress: ServerPlace?
+
+    init(instance: LocalInstance, time: any TimeSource) {
+        self.instance = instance
+        self.time = time
+        status = Inspection(instance.settings, .heartbeat, time: time)
+        api = Inspection(instance.settings, .restAPI, time: time)
+        maintenanceLogin = BackgroundLogin(time: time)
+    }
+
+    /// The current settings, with the address at which the running server actually listens.
+    package var settings: PostgresSettings {
+        var settings = instance.settings
+        if let runningAddress { settings.place = runningAddress }
+        return settings
+    }
+
+    /// The parameters for a superuser connection without a statement timeout.
+    package var maintenanceParameters: ConnectionString { settings.localConnection(.patroni, statementTimeout: false) }
+
+    /// Applies the current settings to future connections. If `runningAddress` is nil, they use the configured address.
+    func reconfigure(runningAddress: ServerPlace?) async {
+        self.runningAddress = runningAddress
+        await status.update(settings)
+        await api.update(settings)
+    }
+
+    /// Closes all persistent connections. Each one reopens when it is next used.
+    func closeAll() async {
+        await status.close()
+        await api.close()
+        // The close runs in the background, because the connection might be blocked on an unresponsive server.
+        if let maintenance { Task { await maintenance.close() } }
+        maintenance = nil
+        await maintenanceLogin.cancel()
+    }
+
+    /// Returns the maintenance connection, and opens it first if necessary.
+    func maintenanceConnection(by deadline: Moment) async throws(SQLError) -> SQLConnection {
+        if let maintenance, await maintenance.isOpen { return maintenance }
+        let opened = try await maintenanceLogin.connect(maintenanceParameters, by: deadline)
+        maintenance = opened
+        return opened
+    }
+
+    /// Runs `body` on the maintenance connection, and runs it again if the connection turns out to be closed. Omitting the check
+    /// beforehand saves a thread switch in every cycle, but `body` must be idempotent.
+    func withMaintenanceConnection<Value>(
+        by deadline: Moment, _ body: (SQLConnection) async throws(SQLError) -> Value
+    ) async throws(SQLError) -> Value {
+        if let maintenance {
+            do throws(SQLError) { return try await body(maintenance) } catch { if error != .wasClosed { throw error } }
+        }
+        return try await body(maintenanceConnection(by: deadline))
+    }
+
+    /// Opens a new superuser connection without a statement timeout, to `database` or else to the configured database.
+    func open(database: String? = nil, by deadline: Moment) async throws(SQLError) -> SQLConnection {
+        var parameters = maintenanceParameters
+        if let database { parameters["dbname"] = database }
+        return try await SQLConnection.open(parameters, by: deadline, time: time)
+    }
+
+    func openCitusConnection(to database: String, by deadline: Moment) async throws(SQLError) -> SQLConnection {
+        try await SQLConnection.open(settings.citusConnection(to: database), by: deadline, time: time)
+    }
+
+    /// Returns `wal_segment_size` in bytes, or nil if the query fails.
+    func walSegmentSize(by deadline: Moment) async -> UInt64? {
+        let sql = "SELECT setting FROM pg_catalog.pg_settings WHERE name = 'wal_segment_size'"
+        guard let row = try? await maintenanceConnection(by: deadline).query(sql, by: deadline).first else {
+            return nil
+        }
+        return row[0].flatMap { UInt64($0) }.flatMap { $0 > 0 ? $0 : nil }
+    }
+}

@@ -1,0 +1,50 @@
+// Repairs conditions in the data directory that prevent PostgreSQL and its tools from starting.
+
+import Logging
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+struct DataDirectoryPreparer {
+    private let instance: LocalInstance
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(_ base: BaseComponents) {
+        instance = base.instance
+        time = base.time
+        log = base.log
+    }
+
+    /// Corrects the permissions of the data directory. Call this method before starting PostgreSQL or a tool that writes its
+    /// files (TOOL-065).
+    func correctPermissions() async throws(JobFailure) {
+        let directory = instance.settings.dataDirectory
+        do throws(DataDirectoryObstacle) {
+            let correction = try await offPool { () throws(DataDirectoryObstacle) -> DataDirectoryAccess.Correction? in
+                defer { DataDirectoryAccess.correctAgentFiles(in: directory) }
+                return try DataDirectoryAccess.correct(directory)
+            }
+            if let correction { log.warning("\(correction)") }
+        } catch { throw JobFailure(error.description) }
+    }
+
+    /// - Parameter socketDirectories: The value of `unix_socket_directories`. Omit it for single-user mode, which has no sockets.
+    func removeEmptyLockFiles(socketDirectories: String? = nil) async {
+        let settings = instance.settings
+        let locks = BlankLockFiles.socketLocks(in: socketDirectories ?? "", port: settings.port)
+        for path in await BlankLockFiles(dataDirectory: settings.dataDirectory, time: time).remove(socketLocks: locks) {
+            log.warning("removed empty lock file \"\(path)\"")
+        }
+    }
+
+    /// Removes empty lock files from socket directories that the agent does not configure. Finding those directories runs the
+    /// `postgres` binary, so it is done only after a failed start.
+    func removeEmptyLockFilesInDefaultDirectories(_ server: LocalServer) async {
+        let values = ConfiguredValues(files: server.files, programs: instance.programs)
+        await removeEmptyLockFiles(
+            socketDirectories: await values.value("unix_socket_directories", by: time.now + .seconds(2)))
+    }
+}

@@ -1,0 +1,137 @@
+// Controls which upstream the local replica streams from, and its WAL receiver.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+struct ReplicationManager {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let changes: AsyncStream<Void>.Continuation
+    private let time: any TimeSource
+    private let log: Logger
+    private let controller: PostmasterController
+
+    init(_ base: BaseComponents, controller: PostmasterController) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        changes = base.changes
+        time = base.time
+        log = base.log
+        self.controller = controller
+    }
+
+    /// Recovery settings that this agent wrote and reloaded are assumed to be in effect. Only an adopted server is queried (HA-254,
+    /// HA-260).
+    func compare(with upstream: Upstream, by deadline: Moment) async -> UpstreamState {
+        guard let server = try? await instance.server() else { return .asWanted }
+        let desired = writer.recoverySettings(for: upstream, server)
+        if let recovery = writer.recovery {
+            // Before PostgreSQL 14, a change of restore_command requires a restart (HA-256).
+            let isNewArchive = recovery.parameters["restore_command"] != desired.parameters["restore_command"]
+            return recovery == desired
+                ? .asWanted : isNewArchive && server.version < 140_000 ? .needsRestart : .needsReload
+        }
+        let running: RunningRecovery
+        do throws(SQLError) {
+            running = try await RunningSettings.recovery(
+                ServerConfiguration(server), try await connections.maintenanceConnection(by: deadline), by: deadline)
+        } catch {
+            // If the server rejects the connection, its settings cannot be verified and are rewritten instead.
+            if LoginRefusal(error) != nil { return .needsReload }
+            log.warning("the recovery settings could not be read: \(error)")
+            return .asWanted
+        }
+        let change = RecoveryConfiguration.change(to: desired, from: running, server, isFirstLook: writer.isAdopted)
+        for reason in change.reasons { log.info("recovery settings: \(reason)") }
+        switch change {
+        case .none:
+            writer.recordRunningRecovery(desired)
+            return .asWanted
+        case .reload: return .needsReload
+        case .restart: return .needsRestart
+        }
+    }
+
+    func follow(_ upstream: Upstream, restart: Bool) async throws(JobFailure) {
+        guard restart else { return try await writer.changeUpstream(to: upstream) }
+        try await controller.stop(.fast, by: nil)
+        try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
+    }
+
+    /// PostgreSQL pauses replay by itself only if its settings are lower than the WAL requires, so any other pause is an
+    /// operator's and is kept. The running values are queried, because the files might already contain higher ones (HA-137).
+    func resumeReplay(by deadline: Moment) async {
+        guard let report = try? await instance.controlData.report(by: deadline) else { return }
+        let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
+        do throws(SQLError) {
+            let connection = try await connections.maintenanceConnection(by: deadline)
+            let rows = try await RunningSettings.read(ServerParameters.neededByWAL, connection, by: deadline)
+            let running = Parameters(rows.map { ($0.name, $0.setting) })
+            guard ServerParameters.raisedForStandby(running, controlData: lines).parameters != running else { return }
+            log.info("Resuming paused WAL replay for PostgreSQL 14+")
+            _ = try await connection.query("SELECT pg_catalog.pg_wal_replay_resume()", by: deadline)
+        } catch { log.warning("the replay could not be resumed: \(error)") }
+    }
+
+    // MARK: the WAL receiver
+
+    func wakeReceiver() async { try? tracker.postmaster?.nudge() }
+
+    /// The receiver flushes the WAL that it has received before it exits. It is signalled directly, because it might be blocked on
+    /// a dead connection. The startup process is signalled repeatedly, because it can overlook the new settings.
+    func stopReceiver(by deadline: Moment) async throws(JobFailure) {
+        try await follow(.nobody, restart: false)
+        while time.now < deadline {
+            guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
+            if await postmaster.endReceivers() == 0 { return }
+            try? postmaster.nudge()
+            await time.sleep(until: time.now + .milliseconds(10))
+        }
+        throw JobFailure("it goes on")
+    }
+
+    func streamObstacle(from upstream: Upstream, by deadline: Moment) async -> StreamObstacle? {
+        if await preferRespondingHost(of: upstream, by: deadline) { return nil }
+        guard let server = try? await instance.server(),
+            let running = try? await connections.status.running(by: deadline), let standby = running.standby,
+            let timeline = running.timeline, let size = await connections.walSegmentSize(by: deadline)
+        else { return nil }
+        let recovery = writer.recoverySettings(for: upstream, server)
+        guard let connection = recovery.upstream else { return nil }
+        let position = standby.position.rawValue
+        return await StreamTrial(
+            upstream: connection, slot: recovery.parameters["primary_slot_name"], timeline: timeline,
+            position: LSN(position - position % size)
+        ).obstacle(by: deadline, time: time)
+    }
+
+    /// Moves the first responding host of a standby cluster's upstream to the front of the list. The WAL receiver's connection
+    /// attempt has no timeout, so it might otherwise never try that host. Returns whether the order has changed.
+    private func preferRespondingHost(of upstream: Upstream, by deadline: Moment) async -> Bool {
+        guard case .remote(let remote) = upstream, remote.hasSeveralHosts, let address = ServerAddress(remote),
+            let connection = try? await SQLConnection.open(
+                instance.settings.replicationConnection(to: address), by: deadline, time: time)
+        else { return false }
+        let host = await connection.place
+        await connection.close()
+        guard let host, address.beginning(with: host) != address.beginning(with: writer.preferredHost) else {
+            return false
+        }
+        writer.prefer(host: host)
+        log.warning("\(host) answers, and not the hosts before it: streaming from there")
+        changes.yield()
+        return true
+    }
+}
+
+extension ReplicationManager: ReplicationControl {}

@@ -1,0 +1,56 @@
+// Queries the local PostgreSQL server on behalf of the REST API.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import Synchronization
+
+/// Runs on the caller's executor and uses a dedicated connection, so a query that hangs here cannot delay the HA loop.
+final class APIStatusReader: Sendable {
+    /// How long to wait after a rejected connection, because each attempt adds a line to the server log.
+    private static let backoff: Duration = .seconds(5)
+
+    /// The HA loop's observations share this cache.
+    let unreplayedWAL: UnreplayedWAL
+    private let connection: Inspection
+    private let time: any TimeSource
+    private let lastRejection = Mutex<Moment?>(nil)
+
+    @PostgresActor
+    init(_ base: BaseComponents) {
+        unreplayedWAL = UnreplayedWAL(dataDirectory: base.instance.settings.dataDirectory, time: base.time)
+        connection = base.connections.api
+        time = base.time
+    }
+
+    /// If the server rejects the connection, the result has no status and the caller uses the HA loop's last observation.
+    func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
+        let requestedAt = time.now
+        let unknown = ServerReading(status: nil, asked: requestedAt)
+        if let rejection = lastRejection.withLock({ $0 }), requestedAt - rejection < Self.backoff { return unknown }
+        do throws(SQLError) {
+            let server = try await connection.running(leaderTimeline: leaderTimeline, by: deadline)
+            let senders = (try? await connection.walSenders(by: deadline)) ?? []
+            let status = await unreplayedWAL.adding(to: .running(server), by: deadline)
+            return ServerReading(status: status, walSenders: senders, asked: requestedAt)
+        } catch {
+            // If nothing listens at the address, the server might have exited since the last observation.
+            if let refusal = LoginRefusal(error), refusal.cause != .address {
+                lastRejection.withLock { $0 = requestedAt }
+                return unknown
+            }
+            return ServerReading(status: .unresponsive(error.description), asked: requestedAt)
+        }
+    }
+
+    func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? {
+        do throws(SQLError) {
+            return try await connection.parameter(name, by: deadline) ?? ParameterReading.unknown(name)
+        } catch { return nil }
+    }
+
+    /// Allows the next read to connect immediately, because new settings might have corrected the credentials.
+    func resetBackoff() { lastRejection.withLock { $0 = nil } }
+}

@@ -1,0 +1,241 @@
+// Observes the local PostgreSQL server and its data directory.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Queries the server in every HA cycle, passes the result to the components that react to it, and collects their state.
+@PostgresActor
+final class ServerMonitor {
+    nonisolated let exits: AsyncStream<Void>
+
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let time: any TimeSource
+    private let apiReader: APIStatusReader
+    private let controller: PostmasterController
+    private let configuration: ConfigurationManager
+    private let restarts: PendingRestartTracker
+    private let promotion: PromotionManager
+    private let slots: SlotManager
+    private let rewinder: Rewinder
+    private let archiver: ArchiveManager
+    private let upgrade: any UpgradeStateReporting
+    private let liveness: LivenessMonitor
+    private let dataSize: DataSize
+
+    /// The last successful status query, which stands in for details that are unavailable while the server rejects the agent.
+    private var lastResponse: (pid: Int32, server: RunningServer)?
+    /// True until a search finds no process of an earlier agent in the data directory. Any later process belongs to this agent.
+    private var mightHaveStrayProcesses = true
+    private var cachedTimelineStart: (timeline: Timeline, postmasterStart: WallTime?, row: TimelineHistory.Row)?
+
+    init(
+        _ base: BaseComponents, apiReader: APIStatusReader, controller: PostmasterController,
+        configuration: ConfigurationManager, restarts: PendingRestartTracker, promotion: PromotionManager,
+        slots: SlotManager, rewinder: Rewinder, archiver: ArchiveManager, upgrade: any UpgradeStateReporting
+    ) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        time = base.time
+        self.apiReader = apiReader
+        self.controller = controller
+        self.configuration = configuration
+        self.restarts = restarts
+        self.promotion = promotion
+        self.slots = slots
+        self.rewinder = rewinder
+        self.archiver = archiver
+        self.upgrade = upgrade
+        exits = base.changeStream
+        liveness = LivenessMonitor(time: base.time)
+        dataSize = DataSize(time: base.time)
+    }
+
+    // MARK: observing
+
+    func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
+        await controller.adoptRunningServer(by: deadline)
+        let directory = await inspectDataDirectory(by: deadline)
+        // A server that might be running is never reported as stopped.
+        let response =
+            if let error = tracker.postmasterLookupError { ServerStatus.unresponsive(error) } else {
+                await connections.status.status(of: tracker.postmaster, leaderTimeline: leaderTimeline, by: deadline)
+            }
+        let status = await apiReader.unreplayedWAL.adding(
+            to: resolveRejection(in: response, by: deadline), by: deadline)
+        await recordLiveness(after: status)
+        if let running = status.running {
+            instance.recordVersion(of: running)
+            if running.refusal == nil {
+                restarts.refreshIfReloaded(at: await connections.status.reloaded)
+                await configuration.reconcileIfDeferred(by: deadline)
+            }
+        }
+        archiver.archiveHistoryFilesIfNeeded(for: status.running)
+        var observation = ServerLook(
+            directory: directory, status: status, slots: slots.positions, missingSlots: slots.missingSlots,
+            pendingRestart: restarts.pending.json ?? [:],
+            beginning: await timelineStart(of: status.running, by: deadline),
+            connectAddress: connections.runningAddress?.connectAddress, convertedDatabase: upgrade.convertedCluster)
+        observation.hasRetiredCopy = upgrade.hasRetiredCopy
+        observation.hasPromotionRequest = await promotion.updatePendingRequest(for: status, by: deadline)
+        observation.isSuspended = tracker.postmaster?.isSuspended == true
+        observation.conditions = await conditions(by: deadline)
+        if instance.cluster.useSlots, status.running != nil { observation.slotProblems = slots.problems }
+        return observation
+    }
+
+    /// Reports the data directory as inaccessible while an upgrade or a process of an earlier agent is changing it.
+    private func inspectDataDirectory(by deadline: Moment) async -> DataDirectory {
+        if let reason = upgrade.dataDirectoryObstacle { return .inaccessible(reason) }
+        if mightHaveStrayProcesses, tracker.postmaster == nil {
+            let directory = instance.settings.dataDirectory
+            if let stray = await StrayProgram.find(workingOn: directory, instance.programs, by: deadline) {
+                return .inaccessible(stray.description)
+            }
+            mightHaveStrayProcesses = false
+        }
+        return await instance.controlData.inspect(by: deadline)
+    }
+
+    /// If the server rejected the status query, determines its status by other means and restores the access files. A running
+    /// server keeps its role even though the agent cannot connect.
+    private func resolveRejection(in response: ServerStatus, by deadline: Moment) async -> ServerStatus {
+        guard let postmaster = tracker.running, response != .stopped else { return response }
+        if let running = response.running {
+            lastResponse = (postmaster.pid, running)
+            configuration.recordAcceptedConnection()
+            return response
+        }
+        guard let refusal = await connections.status.refusal else { return response }
+        let fallback = ServerWithoutLogin(
+            settings: connections.settings, reader: instance.controlData, postmaster: postmaster,
+            version: instance.version ?? 130_000, last: lastResponse?.pid == postmaster.pid ? lastResponse?.server : nil
+        )
+        if let server = await fallback.look(refusal, by: deadline, time: time) {
+            await configuration.restoreAccessFilesOnce()
+            return .running(server)
+        }
+        // A server that is starting or stopping is not expected to listen.
+        if response == .starting { return response }
+        await configuration.restoreAccessFilesOnce()
+        return .unresponsive(refusal.description)
+    }
+
+    /// Returns the point at which the running server's timeline began. That point never changes, so the file is read once.
+    private func timelineStart(of running: RunningServer?, by deadline: Moment) async -> TimelineHistory.Row? {
+        guard let running, let timeline = running.timeline, timeline > Timeline(1) else { return nil }
+        if let cached = cachedTimelineStart, cached.timeline == timeline,
+            cached.postmasterStart == running.postmasterStart
+        {
+            return cached.row
+        }
+        guard let row = await history(of: timeline, by: deadline)?.rows.last else { return nil }
+        cachedTimelineStart = (timeline, running.postmasterStart, row)
+        return row
+    }
+
+    /// Collects the local conditions that explain a member's state in `patronictl why`.
+    private func conditions(by deadline: Moment) async -> ServerConditions {
+        var conditions = ServerConditions()
+        let files = ServerFiles(instance.settings)
+        // After the deadline the volume might be hung, and one more call would block one more thread.
+        if time.now < deadline { conditions.fullVolume = await offPool(by: deadline) { FullVolume.find(files) } ?? nil }
+        conditions.applyDelay = await connections.status.applyDelay
+        conditions.rewindObstacle = rewinder.obstacle
+        return conditions
+    }
+
+    nonisolated func read(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerReading {
+        await apiReader.read(leaderTimeline: leaderTimeline, by: deadline)
+    }
+
+    // MARK: probes
+
+    func checkLiveness(by deadline: Moment) async -> Liveness {
+        guard let postmaster = tracker.running else { return .noSign }
+        let parameters = connections.settings.localConnection(.heartbeat)
+        return await liveness.check(postmaster, by: deadline) { [connection = connections.status, time] deadline in
+            // The existing connection works if logins are slow, and a new one works if only the agent's backend is stuck.
+            async let existing = try? connection.query(StatusQuery.statement, by: deadline)
+            let new = try? await SQLConnection.ask(parameters, StatusQuery.statement.sql, by: deadline, time: time)
+            return await existing != nil || new != nil
+        }
+    }
+
+    private func recordLiveness(after status: ServerStatus) async {
+        guard case .unresponsive = status, let postmaster = tracker.postmaster else { return await liveness.reset() }
+        await liveness.record(await connections.status.failure, of: postmaster)
+    }
+
+    func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
+        guard tracker.isRunning,
+            var report = await WriteTrial(settings: connections.settings, time: time).report(kind, by: deadline)
+        else { return nil }
+        if report.outcome == .written { report.dataSize = await dataSize.newest(connections.settings) }
+        return report
+    }
+
+    /// A server that is starting or rejects the credentials is reachable. If the connection attempt gets no response, a new
+    /// message to the local WAL receiver also counts.
+    func isReachable(_ member: Member, by deadline: Moment) async -> Bool {
+        guard let endpoint = member.endpoint else { return false }
+        let start = time.now
+        let connection = instance.settings.replicationConnection(to: endpoint)
+        do throws(SQLError) {
+            let opened = try await SQLConnection.open(connection, by: deadline - .milliseconds(100), time: time)
+            await opened.close()
+            return true
+        } catch {
+            switch error {
+            case .cannotConnect(.refused, _), .cannotConnect(.timedOut, _), .cannotConnect(.other, _), .timedOut,
+                .connectionLost, .cancelled:
+                return await hasReceivedMessage(since: start, by: deadline)
+            case .cannotConnect, .server: return true
+            }
+        }
+    }
+
+    /// A message from before `start` does not count, because it might be the last one that a failed node sent.
+    private func hasReceivedMessage(since start: Moment, by deadline: Moment) async -> Bool {
+        let sql = """
+            SELECT extract(epoch FROM pg_catalog.clock_timestamp() - last_msg_receipt_time) AS age
+            FROM pg_catalog.pg_stat_get_wal_receiver() WHERE status = 'streaming'
+            """
+        guard let row = try? await connections.status.query(sql, by: deadline).first,
+            let age = row["age"].flatMap(Double.init)
+        else { return false }
+        return Duration.seconds(age) < time.now - start
+    }
+
+    // MARK: files
+
+    func shutdownCheckpoint(by deadline: Moment) async -> ShutdownCheckpoint? {
+        guard let control = try? await instance.controlData.read(by: deadline), control.state == .shutDown else {
+            return nil
+        }
+        return await instance.controlData.shutdownCheckpoint(control, by: deadline)
+    }
+
+    func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {
+        guard timeline > Timeline(1) else { return TimelineHistory(rows: []) }
+        let wal = instance.settings.dataDirectory + "/pg_wal"
+        let read = await offPool(by: deadline) { () -> (history: TimelineHistory, time: String?)? in
+            guard let (history, path) = HistoryFile.read(timeline, in: wal) else { return nil }
+            return (history, FileReading.modificationTime(path).map { LocalTimeZone.iso8601($0) })
+        }
+        guard let (found, modified) = read ?? nil else { return nil }
+        var history = found
+        if let last = history.rows.indices.last { history.rows[last].time = modified }
+        return history
+    }
+}
+
+extension ServerMonitor: ServerMonitoring {}

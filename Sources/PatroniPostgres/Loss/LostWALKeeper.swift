@@ -1,0 +1,138 @@
+// Preserves the WAL that only this member has before its data are discarded, and reports it.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+package final class LostWALKeeper {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let time: any TimeSource
+    private let log: Logger
+
+    /// The most recent loss, if it could not be written to disk.
+    private var unwrittenLoss: LostTail?
+    /// Whether the server was the primary of timeline 1 before it was last started as a replica.
+    private var wasFirstPrimary = false
+
+    package init(_ base: BaseComponents) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        time = base.time
+        log = base.log
+    }
+
+    // MARK: recording
+
+    package func preserveLostWAL(comparedWith leader: Upstream) async {
+        switch leader {
+        case .member(let member):
+            guard let endpoint = member.endpoint else { return }
+            await preserveLostWAL(comparedWith: ServerAddress(endpoint), called: member.name.text)
+        case .remote(let remote):
+            guard let address = ServerAddress(remote) else { return }
+            await preserveLostWAL(comparedWith: address, called: "the remote primary")
+        case .nobody: return
+        }
+    }
+
+    package func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async {
+        guard let server = try? await instance.server() else { return }
+        let rewind = Rewind(server: server, programs: instance.programs, logger: log, time: time)
+        switch await rewind.fork(from: leader, by: time.now + .seconds(10)) {
+        case .none: log.info("nothing is lost: all that this member has is part of the history of \(name)")
+        case .unknown(let reason): log.warning("whether transactions are lost is not known: \(reason)")
+        case .at(let fork):
+            let tail = await TailKeeper(server: server, logger: log, time: time).keep(
+                fork, names: rewind.source(leader))
+            unwrittenLoss = tail.isWritten ? nil : tail
+            logSummary(of: tail)
+        }
+    }
+
+    /// Keeps `tail` in memory for ``losses(by:)`` if it could not be written to disk.
+    package func retainIfUnwritten(_ tail: LostTail) {
+        if !tail.isWritten { unwrittenLoss = tail }
+    }
+
+    package func serverWillStart(_ server: LocalServer, asReplica: Bool) async {
+        wasFirstPrimary = await isFirstPrimary(server) && asReplica
+    }
+
+    /// Records that the primary of timeline 1 was restarted and promoted again. The cluster history identifies the primary of
+    /// every other timeline, so without this record such a restart would look like a failover whose old primary is missing.
+    package func serverWasPromoted() {
+        guard wasFirstPrimary else { return }
+        Task {
+            wasFirstPrimary = false
+            guard let server = try? await instance.server() else { return }
+            await TailKeeper(server: server, logger: log, time: time).recordRestart()
+        }
+    }
+
+    /// Returns whether the stopped server was the primary of timeline 1. A base backup also has a primary's control file, and is
+    /// recognized by its `backup_label`.
+    private func isFirstPrimary(_ server: LocalServer) async -> Bool {
+        guard let control = try? await instance.controlData.read(by: time.now + .seconds(1)),
+            control.timeline == Timeline(1), control.state == .shutDown || control.state == .inProduction
+        else { return false }
+        return await offPool { !FileReading.exists(server.files.data + "/backup_label") }
+    }
+
+    private func logSummary(of tail: LostTail) {
+        guard let loss = tail.loss, !loss.isNothing else {
+            if tail.loss == nil { log.warning("\(tail.sentence)") } else { log.info("\(tail.sentence)") }
+            return
+        }
+        let tables = loss.tables.prefix(10).map { "\($0)" }
+        let more = loss.tables.count > 10 ? ["and \(loss.tables.count - 10) more tables"] : []
+        log.warning("\(tail.sentence). \((tables + more).joined(separator: "; "))")
+        if let directory = tail.folder { log.info("their WAL is kept in \(directory); `patronictl lost` tells more") }
+        for problem in tail.problems { log.warning("lost transactions: \(problem)") }
+    }
+
+    // MARK: reporting
+
+    package func losses(by deadline: Moment) async -> [LostTail] {
+        await resolveTableNames()
+        let (settings, name) = (instance.settings, instance.name)
+        let wal = settings.dataDirectory + "/pg_wal"
+        let written = await offPool(by: deadline, time: time) { () -> [LostTail] in
+            let kept = KeptTails(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory)
+            return kept.all().map(\.tail) + kept.unreadable(member: name)
+        }
+        return [unwrittenLoss].compactMap { $0 } + (written ?? [])
+    }
+
+    /// The response is built in memory, so it is limited to 4 MB. `GET /lost?stream=ID` has no limit.
+    package func lostChanges(by deadline: Moment) async -> [LostChanges] {
+        var all: [LostChanges] = []
+        var remainingBytes = 4 << 20
+        for tail in await losses(by: deadline) where tail.loss?.isNothing != true {
+            var (parser, collector) = (LossEventParser(), LostChangesCollector(tail))
+            for await bytes in LossDecoderProcess.stream(tail) {
+                for event in parser.parse(bytes) { collector.add(event) }
+                remainingBytes -= bytes.count
+                if remainingBytes < collector.overhead || time.now >= deadline { break }
+            }
+            remainingBytes -= collector.overhead
+            all.append(collector.finish(interruption: "not all transactions are shown; use a newer patronictl"))
+        }
+        return all
+    }
+
+    /// Looks up missing table names on the running server. The server is not queried if no name is missing.
+    private func resolveTableNames() async {
+        guard tracker.isRunning, let server = try? await instance.server() else { return }
+        await TailKeeper(server: server, logger: log, time: time).nameTables(
+            connections.settings.localConnection(.patroni))
+    }
+}
+
+extension LostWALKeeper: LostWALKeeping, LostWALRecording {}

@@ -1,0 +1,134 @@
+// Applies new settings to a server that might be running.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Compares the desired parameters with those of the running server, and rewrites and reloads the configuration if they differ.
+@PostgresActor
+final class ConfigurationManager {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let scripts: Scripts
+    private let time: any TimeSource
+    private let log: Logger
+    private let restarts: PendingRestartTracker
+    private let apiReader: APIStatusReader
+
+    /// Whether the server's parameters have yet to be read, because it was adopted or rejected the agent's connection.
+    private var needsComparison = false
+    /// Whether the access files have been written since the server last accepted a connection.
+    private var hasRestoredAccessFiles = false
+
+    init(_ base: BaseComponents, restarts: PendingRestartTracker, apiReader: APIStatusReader) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        scripts = base.scripts
+        time = base.time
+        log = base.log
+        self.restarts = restarts
+        self.apiReader = apiReader
+    }
+
+    func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
+        let previous = instance.settings
+        let isUnchanged = settings == previous && cluster.useSlots == instance.cluster.useSlots
+        let address = connections.settings.place
+        instance.update(settings, cluster: cluster)
+        // A running server keeps its port and sockets until it is restarted.
+        await connections.reconfigure(
+            runningAddress: tracker.isRunning && address.isElsewhere(than: settings.place) ? address : nil)
+        apiReader.resetBackoff()
+        await scripts.update(settings)
+        let hasNewAccessRules = previous.hba != settings.hba || previous.ident != settings.ident
+        if !isUnchanged || force { await reconcile(force: force || hasNewAccessRules) }
+    }
+
+    nonisolated func parameter(_ name: String, by deadline: Moment) async -> ParameterReading? {
+        await apiReader.parameter(name, by: deadline)
+    }
+
+    /// Brings the running server in line with the desired parameters. If `force` is true, the files are rewritten and reloaded
+    /// even if no parameter differs.
+    func reconcile(force: Bool) async {
+        guard !writer.isBootstrapping, let postmaster = tracker.running, let server = try? await instance.server()
+        else { return }
+        let desired = writer.desiredParameters(server)
+        do throws(SQLError) {
+            let names = ParameterDifference.names(wanted: desired, previous: writer.written)
+            let deadline = time.now + .seconds(3)
+            let connection = try await connections.maintenanceConnection(by: deadline)
+            let running = try await RunningSettings.read(names, connection, by: deadline)
+            let difference = ParameterDifference(wanted: desired, previous: writer.written, running: running)
+            for message in difference.messages { log.info("\(message)") }
+            restarts.replace(with: difference.pendingRestart)
+            guard difference.needsReload || force else { return }
+            await writer.writeAndReload(desired.filter { !difference.unknown.contains($0) }, server)
+            log.info("PostgreSQL configuration items changed, reloading configuration.")
+            restarts.refreshAfterReload(server, postmaster)
+        } catch {
+            if LoginRefusal(error) != nil { return await writeWithoutComparison(desired, server) }
+            log.warning(
+                "new settings could not be compared with the running server's, they count from its next start: \(error)"
+            )
+        }
+    }
+
+    /// Performs a comparison that had to wait until the server accepted connections. The parameters of an adopted server were not
+    /// written by this agent, so they are read from the server first (HA-018).
+    func reconcileIfDeferred(by deadline: Moment) async {
+        guard needsComparison else { return }
+        needsComparison = false
+        guard let server = try? await instance.server() else { return }
+        do throws(SQLError) {
+            let running = try await RunningSettings.current(
+                server, try await connections.maintenanceConnection(by: deadline), by: deadline)
+            writer.recordRunningParameters(running, of: server)
+        } catch { log.warning("the running server's settings could not be read: \(error)") }
+        await reconcile(force: false)
+    }
+
+    /// Records that the agent has started the server with files that it has just written.
+    func recordLaunch() {
+        writer.recordLaunch()
+        (needsComparison, hasRestoredAccessFiles) = (false, true)
+    }
+
+    /// Records that the agent has found the server running.
+    func recordAdoption() {
+        writer.recordAdoption()
+        (needsComparison, hasRestoredAccessFiles) = (true, false)
+    }
+
+    // MARK: rejected connections
+
+    /// Records a successful status query, so that the next rejection restores the access files again.
+    func recordAcceptedConnection() { hasRestoredAccessFiles = false }
+
+    /// Rewrites the access files once for each period in which the server rejects the agent. An operator might have edited them,
+    /// or an earlier agent might have exited before it wrote the current rules.
+    func restoreAccessFilesOnce() async {
+        if hasRestoredAccessFiles { return }
+        hasRestoredAccessFiles = true
+        await writer.writeAccessFiles()
+    }
+
+    /// Writes new parameters for a server that rejects the agent's connection. The synchronous standbys and the upstream of an
+    /// adopted server are unknown, so in that case only the access files are written.
+    private func writeWithoutComparison(_ desired: Parameters, _ server: LocalServer) async {
+        let isReplica = await ServerConfiguration(server).hasStandbySignal()
+        if writer.written.isEmpty || isReplica && writer.recovery == nil { return await writer.writeAccessFiles() }
+        await writer.writeAndReload(desired, server)
+        needsComparison = true
+        log.info("PostgreSQL refuses this agent's login: its configuration is written and loaded without one")
+    }
+}
+
+extension ConfigurationManager: ServerConfiguring {}

@@ -1,0 +1,240 @@
+// Writes PostgreSQL's configuration files and remembers their contents.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Determines what the configuration files must contain, writes them, and records what they contain.
+@PostgresActor
+package final class ConfigurationWriter {
+    static let synchronousNamesParameter = "synchronous_standby_names"
+
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let time: any TimeSource
+    private let log: Logger
+
+    /// The parameters in the files. The value is empty if they are unknown.
+    private(set) var written = Parameters() { didSet { writeCount += 1 } }
+    /// The recovery settings in the files, or nil if they are unknown or the server is a primary.
+    private(set) var recovery: RecoverySettings?
+    /// Whether the agent found the server running and has not rewritten its recovery settings since.
+    private(set) var isAdopted = false
+    /// Whether a bootstrap is in progress. The bootstrap owns the files, and connects without a password (CFG-276).
+    private(set) var isBootstrapping = false
+    private var writeCount = 0
+    /// Determines whether the agent or the operator sets `synchronous_standby_names`.
+    private var synchronousNames = SynchronousStandbyNames.configured
+    /// Whether `hot_standby_feedback` is forced on, so that vacuum on the primary cannot invalidate logical slots (HA-276).
+    private var enforcesHotStandbyFeedback = false
+    /// The host to try first if a standby cluster can stream from several.
+    private(set) var preferredHost: ServerAddress?
+    private var cachedParameterNames: Set<String>?
+
+    init(instance: LocalInstance, tracker: PostmasterTracker, time: any TimeSource, log: Logger) {
+        self.instance = instance
+        self.tracker = tracker
+        self.time = time
+        self.log = log
+    }
+
+    /// Increases whenever the settings or the written parameters are replaced.
+    var revision: Int { instance.revision + writeCount }
+
+    // MARK: desired contents
+
+    func desiredParameters(_ server: LocalServer) -> Parameters {
+        ServerParameters.wanted(server, synchronous: synchronousNames)
+    }
+
+    /// Returns the parameters in the files. On a replica they can be higher than the configured values (CFG-250).
+    func effectiveParameters(_ server: LocalServer) async -> Parameters {
+        if !written.isEmpty { return written }
+        let desired = desiredParameters(server)
+        guard let report = try? await instance.controlData.report(by: time.now + .seconds(5)) else { return desired }
+        let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
+        return ServerParameters.raisedForStandby(desired, controlData: lines).parameters
+    }
+
+    func recoverySettings(for upstream: Upstream, _ server: LocalServer) -> RecoverySettings {
+        let cluster = instance.cluster
+        return switch upstream {
+        case .remote(let remote):
+            RecoveryConfiguration.following(remote: remote, server, useSlots: cluster.useSlots, first: preferredHost)
+        case .member, .nobody:
+            RecoveryConfiguration.following(
+                upstream.member, server, useSlots: cluster.useSlots, in: cluster.standbyCluster)
+        }
+    }
+
+    /// Returns the target of a point-in-time recovery that is configured in the data directory and has not completed.
+    func pendingRecoveryTarget(_ server: LocalServer) async -> RecoveryTarget? {
+        await offPool { RecoveryTarget.pending(in: server.files) }
+    }
+
+    /// Uses `names` from the next write on.
+    func useSynchronousNames(_ names: SynchronousStandbyNames) { synchronousNames = names }
+
+    /// Drops the synchronous standbys before a replica starts. After a promotion it would otherwise wait for outdated standbys
+    /// (HA-197).
+    func resetSynchronousNames() {
+        synchronousNames = instance.cluster.managesSynchronousStandbys ? .managed(nil) : .configured
+    }
+
+    /// Lists `host` first in the recovery settings from the next write on.
+    func prefer(host: ServerAddress) { preferredHost = host }
+
+    // MARK: writing
+
+    /// Writes the files without reloading the server.
+    func write(_ configuration: WantedConfiguration, _ server: LocalServer) async throws(JobFailure) {
+        var desired = configuration
+        desired.enforcesHotStandbyFeedback = enforcesHotStandbyFeedback
+        // A point-in-time recovery that an operator started manually must be able to finish.
+        if !isBootstrapping, await pendingRecoveryTarget(server) != nil { desired.keepsExistingRecovery = true }
+        do throws(FileError) {
+            let change = try await ServerConfiguration(server, knownSettings: await parameterNames()).apply(desired)
+            for warning in change.warnings { log.warning("\(warning)") }
+        } catch { throw JobFailure(error.description) }
+        recovery = desired.recovery
+        written = desired.parameters
+    }
+
+    /// Writes `parameters` with the current recovery settings and reloads the server. Failures are logged.
+    func writeAndReload(_ parameters: Parameters, _ server: LocalServer) async {
+        // The recovery settings of an adopted replica are unknown until the next cycle compares and writes them.
+        if await ServerConfiguration(server).hasStandbySignal(), recovery == nil { return }
+        let desired = WantedConfiguration(parameters: parameters, recovery: recovery)
+        do throws(JobFailure) { try await write(desired, server) } catch {
+            log.error("the new settings could not be written: \(error)")
+            return
+        }
+        do throws(JobFailure) { try tracker.reload() } catch { log.error("\(error)") }
+    }
+
+    /// Writes the recovery settings for `upstream` and reloads the server.
+    func changeUpstream(to upstream: Upstream) async throws(JobFailure) {
+        let server = try await instance.server()
+        let recovery = recoverySettings(for: upstream, server)
+        // The parameters that were read from an adopted server lack every change that is pending a restart.
+        if isAdopted { written = Parameters() }
+        var desired = WantedConfiguration(parameters: await effectiveParameters(server), recovery: recovery)
+        desired.keepsExistingRecovery = false
+        try await write(desired, server)
+        try tracker.reload()
+        isAdopted = false
+    }
+
+    /// Writes only `pg_hba.conf` and `pg_ident.conf`, which requires no connection, and reloads the server if they have changed.
+    func writeAccessFiles() async {
+        guard !isBootstrapping, let postmaster = tracker.postmaster, let server = try? await instance.server() else {
+            return
+        }
+        do throws(FileError) {
+            guard try await ServerConfiguration(server).applyAccess(desiredParameters(server)) else { return }
+        } catch { return log.error("who may connect could not be written: \(error)") }
+        do throws(PostmasterError) { try postmaster.reload() } catch { return log.error("\(error)") }
+        log.info("pg_hba.conf and pg_ident.conf were not as configured: written and loaded without a login")
+    }
+
+    /// Forces `hot_standby_feedback` on or returns it to its configured value, and reloads the server if that is a change.
+    func setHotStandbyFeedback(isEnforced: Bool) async {
+        guard isEnforced != enforcesHotStandbyFeedback, let server = try? await instance.server() else { return }
+        enforcesHotStandbyFeedback = isEnforced
+        await writeAndReload(await effectiveParameters(server), server)
+    }
+
+    /// Clears `restore_command` on the running replica, and returns the parameters for ``enableRestoreCommand(_:)``. Returns nil
+    /// if nothing was changed.
+    ///
+    /// During a promotion PostgreSQL rereads its last WAL segment, and tries the archive first. If the old primary crashed while
+    /// archiving that segment, the archived copy can be truncated, and then every promotion on every member fails. The replica
+    /// has the complete segment in `pg_wal`, so it can be promoted without the archive.
+    func disableRestoreCommand() async throws(JobFailure) -> Parameters? {
+        let server = try await instance.server()
+        // Before PostgreSQL 14, a change of restore_command requires a restart.
+        guard server.version >= 140_000, let recovery else { return nil }
+        let parameters = await effectiveParameters(server)
+        let commands = [parameters["restore_command"], recovery.parameters["restore_command"]]
+        guard commands.contains(where: { $0?.isEmpty == false }) else { return nil }
+        var withoutArchive = WantedConfiguration(parameters: parameters, recovery: recovery)
+        withoutArchive.parameters["restore_command"] = ""
+        withoutArchive.recovery?.parameters["restore_command"] = ""
+        log.warning(
+            "the last promotion ended PostgreSQL, as half a segment in the archive does: promoting without restore_command"
+        )
+        try await write(withoutArchive, server)
+        written = parameters
+        try tracker.reload()
+        // The startup process must read the new settings before it receives the promotion request.
+        await time.sleep(until: time.now + .milliseconds(200))
+        return parameters
+    }
+
+    /// Writes `parameters` on the promoted server, so that its next recovery uses `restore_command` again.
+    func enableRestoreCommand(_ parameters: Parameters) async {
+        do throws(JobFailure) {
+            try await write(WantedConfiguration(parameters: parameters), try await instance.server())
+            try? tracker.reload()
+        } catch { log.warning("restore_command could not be written again: \(error)") }
+    }
+
+    /// Returns the names of the parameters that the installed PostgreSQL supports. The result is cached, because obtaining it
+    /// runs the `postgres` binary.
+    private func parameterNames() async -> Set<String> {
+        if let cachedParameterNames { return cachedParameterNames }
+        let names = await ConfiguredValues.known(instance.programs, by: time.now + .seconds(10))
+        cachedParameterNames = names
+        return names
+    }
+
+    // MARK: changes made by other components
+
+    /// Runs a bootstrap, during which a reload of the agent's configuration leaves the files unchanged.
+    func duringBootstrap(_ body: @PostgresActor () async throws(JobFailure) -> Void) async throws(JobFailure) {
+        isBootstrapping = true
+        defer { isBootstrapping = false }
+        try await body()
+    }
+
+    /// Records the parameters that a bootstrap has written for the new primary.
+    func recordBootstrap(parameters: Parameters) {
+        recovery = nil
+        written = parameters
+    }
+
+    func recordLaunch() { isAdopted = false }
+
+    /// Records that the running server uses files that this agent did not write.
+    func recordAdoption() {
+        isAdopted = true
+        recovery = nil
+    }
+
+    /// Records the parameters of an adopted server. Its synchronous standbys remain in effect until the HA loop changes them.
+    func recordRunningParameters(_ parameters: Parameters, of server: LocalServer) {
+        written = parameters
+        let key = Self.synchronousNamesParameter
+        guard let names = parameters[key], !names.isEmpty else { return }
+        if names != ServerParameters.wanted(server)[key] { synchronousNames = .managed(names) }
+    }
+
+    /// Records that the running server already uses `settings`.
+    func recordRunningRecovery(_ settings: RecoverySettings) { recovery = settings }
+
+    /// Call this method after the server has been stopped, promoted or cloned.
+    func invalidateRecovery() { recovery = nil }
+
+    /// Call this method after `pg_rewind`, which replaces the files with those of its source.
+    func invalidateFiles() {
+        recovery = nil
+        written = Parameters()
+    }
+
+    /// Call this method after the major version has changed.
+    package func invalidateVersion() { (cachedParameterNames, recovery) = (nil, nil) }
+}

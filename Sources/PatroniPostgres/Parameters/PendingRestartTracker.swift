@@ -1,0 +1,108 @@
+// Tracks which parameter changes take effect only after a restart.
+
+import Logging
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Maintains the `pending_restart` state. Operators can also change parameters with `ALTER SYSTEM` or in included files, so the
+/// tracker queries the server after every reload (CFG-278).
+@PostgresActor
+final class PendingRestartTracker {
+    private static let loadTimeQuery = PreparedStatement("patroni_reload", "SELECT pg_catalog.pg_conf_load_time()")
+
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let changes: AsyncStream<Void>.Continuation
+    private let time: any TimeSource
+    private let log: Logger
+
+    private(set) var pending = PendingRestart()
+    /// The number of reloads by this agent. A query result is discarded if this number changed while the query ran.
+    private var reloadCount = 0
+    /// The `pg_conf_load_time()` of the status connection at the last reload that was evaluated.
+    private var statusLoadTime: WallTime?
+    /// The same value for the maintenance connection, which the postmaster can signal slightly later.
+    private var maintenanceLoadTime: String?
+    private var isCheckingExternalReload = false
+
+    init(_ base: BaseComponents) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        changes = base.changes
+        time = base.time
+        log = base.log
+    }
+
+    /// Replaces the pending changes with the result of a start or of a comparison with the running server.
+    func replace(with pending: PendingRestart) { self.pending = pending }
+
+    /// Queries the pending changes in the background, once the server has had time to process a reload by this agent.
+    func refreshAfterReload(_ server: LocalServer, _ postmaster: Postmaster) {
+        reloadCount += 1
+        let count = reloadCount
+        Task {
+            await time.sleep(until: time.now + .seconds(1))
+            let deadline = time.now + .seconds(10)
+            let values = ConfiguredValues(files: server.files, programs: instance.programs)
+            do throws(SQLError) {
+                let found = try await RunningSettings.pendingRestart(
+                    values, try await connections.maintenanceConnection(by: deadline), by: deadline)
+                guard isCurrent(reloadCount: count, postmaster), found != pending else { return }
+                let others = found.changes.keys.filter { pending[$0] == nil }.sorted()
+                if !others.isEmpty {
+                    log.info(
+                        "changed outside of this agent, and waiting for a restart: \(others.joined(separator: ", "))")
+                }
+                pending = found
+                changes.yield()
+            } catch { log.warning("PostgreSQL does not tell what waits for a restart: \(error)") }
+        }
+    }
+
+    /// Queries the pending changes if `loadTime`, from the status query, shows a new reload. The query runs in the background,
+    /// because the maintenance connection might be busy.
+    func refreshIfReloaded(at loadTime: WallTime?) {
+        if loadTime == statusLoadTime || isCheckingExternalReload || writer.isBootstrapping { return }
+        guard let postmaster = tracker.running else { return }
+        isCheckingExternalReload = true
+        Task {
+            await checkExternalReload(at: loadTime, postmaster, by: time.now + .seconds(10))
+            isCheckingExternalReload = false
+        }
+    }
+
+    private func checkExternalReload(at loadTime: WallTime?, _ postmaster: Postmaster, by deadline: Moment) async {
+        let count = reloadCount
+        do throws(SQLError) {
+            let connection = try await connections.maintenanceConnection(by: deadline)
+            let sessionLoadTime = try await connection.query(Self.loadTimeQuery, by: deadline).first?[0]
+            guard sessionLoadTime != maintenanceLoadTime, let server = try? await instance.server() else { return }
+            var found = try await RunningSettings.pendingRestart(
+                ConfiguredValues(files: server.files, programs: instance.programs), connection, by: deadline)
+            guard isCurrent(reloadCount: count, postmaster) else { return }
+            (statusLoadTime, maintenanceLoadTime) = (loadTime, sessionLoadTime)
+            // The server cannot report a parameter that the agent raised above its configured value, because the files contain
+            // the raised value.
+            let desired = writer.desiredParameters(server)
+            for (name, change) in pending.changes where found[name] == nil && writer.written[name] != desired[name] {
+                found[name] = change
+            }
+            guard found != pending else { return }
+            let names = found.changes.keys.sorted().joined(separator: ", ")
+            log.info("\(names.isEmpty ? "no setting waits for a restart any more" : "waiting for a restart: \(names)")")
+            pending = found
+            changes.yield()
+        } catch { log.debug("whether PostgreSQL was reloaded is not known: \(error)") }
+    }
+
+    /// Returns false if the agent has reloaded or restarted the server since a query began.
+    private func isCurrent(reloadCount count: Int, _ postmaster: Postmaster) -> Bool {
+        count == reloadCount && tracker.postmaster?.pid == postmaster.pid
+    }
+}

@@ -1,0 +1,109 @@
+// Tracks which postmaster process serves the data directory.
+
+import Logging
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Owns the handle of the current postmaster, and registers every postmaster with the fencer as soon as it exists.
+@PostgresActor
+package final class PostmasterTracker {
+    private let instance: LocalInstance
+    private let fencer: FencerGuard?
+    private let changes: AsyncStream<Void>.Continuation
+    private let time: any TimeSource
+    private let log: Logger
+
+    /// The postmaster that was last started or discovered. The process might have exited since.
+    private(set) var postmaster: Postmaster? { didSet { if let postmaster { fencer?.guards(postmaster.process) } } }
+    /// Why the last search could not determine whether a postmaster is running, or nil if the search was conclusive.
+    private(set) var postmasterLookupError: String? {
+        didSet { if postmasterLookupError != oldValue { fencer?.doubts(postmasterLookupError) } }
+    }
+    /// When a postmaster last exited. A completed stop resets the value to nil.
+    private(set) var lastExit: Moment?
+    private var isDiscoverySuspended = false
+
+    init(
+        instance: LocalInstance, fencer: FencerGuard?, changes: AsyncStream<Void>.Continuation, time: any TimeSource,
+        log: Logger
+    ) {
+        self.instance = instance
+        self.fencer = fencer
+        self.changes = changes
+        self.time = time
+        self.log = log
+    }
+
+    /// The current postmaster, or nil if there is none or it has exited.
+    var running: Postmaster? { postmaster?.hasExited == false ? postmaster : nil }
+    package var isRunning: Bool { running != nil }
+
+    /// Searches for a postmaster that this agent did not start. Returns the postmaster only if this call discovered it.
+    func discover(by deadline: Moment) async -> Postmaster? {
+        if isDiscoverySuspended || isRunning { return nil }
+        let search = await Postmaster.find(
+            dataDirectory: instance.settings.dataDirectory, programs: instance.programs, by: deadline, time: time)
+        // A start or a concurrent search might have recorded a postmaster during the search.
+        if isDiscoverySuspended || isRunning { return nil }
+        switch search {
+        case .found(let found): (postmaster, postmasterLookupError) = (found, nil)
+        case .stopped: (postmaster, postmasterLookupError) = (nil, nil)
+        case .unclear(let reason): (postmaster, postmasterLookupError) = (nil, reason)
+        }
+        guard let postmaster else { return nil }
+        log.info("found PostgreSQL running, pid \(postmaster.pid)")
+        watchForExit(of: postmaster)
+        return postmaster
+    }
+
+    /// Runs `body`, which starts a server process of its own, and prevents ``discover(by:)`` from adopting that process. If
+    /// `condition` is false, discovery stays enabled.
+    package func withDiscoverySuspended<Value, Failure>(
+        if condition: Bool = true, _ body: @PostgresActor () async throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        isDiscoverySuspended = condition
+        defer { isDiscoverySuspended = false }
+        return try await body()
+    }
+
+    /// Starts a postmaster and makes it the current one. The method does not wait until the server accepts connections.
+    func spawn(_ launch: PostmasterLaunch, asPrimary: Bool) async throws(JobFailure) -> Postmaster {
+        isDiscoverySuspended = true
+        defer { isDiscoverySuspended = false }
+        let started: Postmaster
+        do throws(PostmasterError) {
+            started = try await Postmaster.start(launch, asPrimary: asPrimary, programs: instance.programs, time: time)
+        } catch { throw JobFailure(error.description) }
+        (postmaster, postmasterLookupError) = (started, nil)
+        watchForExit(of: started)
+        return started
+    }
+
+    /// Forgets the postmaster after the agent has stopped it.
+    func recordStop() {
+        postmaster = nil
+        lastExit = nil
+    }
+
+    /// Signals the postmaster, if there is one, to reload its configuration files.
+    func reload() throws(JobFailure) {
+        do throws(PostmasterError) { try postmaster?.reload() } catch { throw JobFailure(error.description) }
+    }
+
+    /// Terminates processes that a previous postmaster left behind. Returns whether all of them have exited.
+    func terminateOrphans() async -> Bool {
+        await Postmaster.terminateLeftovers(
+            dataDirectory: instance.settings.dataDirectory, programs: instance.programs, by: time.now + .seconds(10),
+            time: time)
+    }
+
+    private func watchForExit(of postmaster: Postmaster) {
+        Task {
+            await postmaster.waitForExit()
+            lastExit = time.now
+            changes.yield()
+        }
+    }
+}

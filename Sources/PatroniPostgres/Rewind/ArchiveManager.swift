@@ -1,0 +1,76 @@
+// Archives the history files and WAL segments that PostgreSQL does not archive itself.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+final class ArchiveManager {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let time: any TimeSource
+    private let log: Logger
+
+    /// The run of ``HistoryArchiving`` for the current primary and timeline.
+    private var historyRun: (pid: Int32, timeline: Timeline, task: Task<Void, Never>)?
+
+    init(_ base: BaseComponents) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        time = base.time
+        log = base.log
+    }
+
+    /// Archives missing history files in the background, once for each primary and timeline. The primary can be one that this
+    /// agent promoted or one that it adopted.
+    func archiveHistoryFilesIfNeeded(for running: RunningServer?) {
+        guard let running, let postmaster = tracker.postmaster else { return }
+        guard running.isPrimary, let timeline = running.timeline, timeline > Timeline(1) else {
+            historyRun?.task.cancel()
+            historyRun = nil
+            return
+        }
+        if historyRun?.pid == postmaster.pid, historyRun?.timeline == timeline { return }
+        historyRun?.task.cancel()
+        guard let version = instance.version else { return }
+        let archiver = HistoryArchiving.Archiver(postmaster, connections.settings.localConnection(.patroni), time: time)
+        let archiving = HistoryArchiving(
+            instance.server(version: version), instance.programs, archiver, logger: log, time: time)
+        // The task is detached, because it must continue if the job or cycle that observed the primary is cancelled.
+        historyRun = (postmaster.pid, timeline, Task.detached { await archiving.complete(timeline) })
+    }
+
+    func isArchiving(by deadline: Moment) async -> Bool {
+        // The running server is queried first, because running the postgres binary can be slow.
+        let sql = """
+            SELECT pg_catalog.current_setting('archive_mode') <> 'off'
+             AND pg_catalog.current_setting('archive_command') NOT IN ('', '(disabled)')
+            """
+        if let row = try? await connections.maintenanceConnection(by: deadline).query(sql, by: deadline).first {
+            return row[0] == "t"
+        }
+        guard let server = try? await instance.server() else { return false }
+        let values = ConfiguredValues(files: server.files, programs: instance.programs)
+        return await values.archiveCommand(by: deadline) != nil
+    }
+
+    func archiveShutdownSegment(by deadline: Moment) async throws(JobFailure) {
+        let server = try await instance.server()
+        guard let report = try? await instance.controlData.report(by: time.now + .seconds(5)),
+            let segment = report.first(where: { $0.label == "Latest checkpoint's REDO WAL file" })?.value
+        else { throw JobFailure("Cannot extract latest checkpoint's WAL file name") }
+        let values = ConfiguredValues(files: server.files, programs: instance.programs)
+        guard let command = await values.archiveCommand(by: deadline) else {
+            throw JobFailure("there is no archive_command any more")
+        }
+        let archiving = WalArchiving(files: server.files, programs: instance.programs, logger: log)
+        if let problem = await archiving.archive(segment, command, by: deadline) { throw JobFailure(problem) }
+    }
+}
+
+extension ArchiveManager: WALArchiving {}

@@ -1,0 +1,168 @@
+// Detects whether the local WAL has diverged from the leader's history, and rewinds the data directory.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+final class Rewinder {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let time: any TimeSource
+    private let log: Logger
+    private let controller: PostmasterController
+    private let lostWAL: any LostWALRecording
+    private let preparer: DataDirectoryPreparer
+
+    /// Why the last run of `pg_rewind` was postponed or has to be repeated.
+    private(set) var obstacle: String?
+    private var lastErasedRecord: TornRecord?
+
+    init(_ base: BaseComponents, controller: PostmasterController, lostWAL: any LostWALRecording) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        time = base.time
+        log = base.log
+        self.controller = controller
+        self.lostWAL = lostWAL
+        preparer = DataDirectoryPreparer(base)
+    }
+
+    // MARK: detecting divergence
+
+    func divergence(from leader: Member) async -> Divergence {
+        guard let endpoint = leader.endpoint else { return .unknown("\(leader.name) has not said where it is") }
+        return await divergence(from: ServerAddress(endpoint), called: leader.name.text)
+    }
+
+    func divergence(from remote: RemoteSource) async -> Divergence {
+        guard let address = ServerAddress(remote) else { return .unknown("standby_cluster names no server") }
+        return await divergence(from: address, called: "the remote primary")
+    }
+
+    private func divergence(from leader: ServerAddress, called name: String) async -> Divergence {
+        guard let server = try? await instance.server() else {
+            return .unknown("the version of the data directory is not known")
+        }
+        let rewind = Rewind(server: server, programs: instance.programs, logger: log, time: time)
+        guard let (position, isStopped) = await findEndOfWAL(rewind) else {
+            return .unknown("PostgreSQL has crashed, and where its WAL ends can't be found out")
+        }
+        switch await rewind.check(position, isStopped: isStopped, against: leader, by: time.now + .seconds(10)) {
+        case .same:
+            // A former primary also records the outcome of a failover in which nothing was lost.
+            if isStopped, case .formerPrimary = position {
+                await lostWAL.preserveLostWAL(comparedWith: leader, called: name)
+            }
+            if !isStopped { await eraseTornRecord(server, leader: leader) }
+            return .none
+        case .diverged(let reason):
+            log.warning("this server has diverged from \(name): \(reason)")
+            return .diverged
+        case .forked(let reason):
+            log.error("this server has another timeline of the same number as \(name): \(reason)")
+            return .needsCopy(reason)
+        case .dependsOnCheckpointEnd: return .unknown("the end of our last checkpoint is not known")
+        case .unknown(let reason): return .unknown(reason)
+        }
+    }
+
+    /// Runs crash recovery first if the server has crashed, because only recovery finds the end of its WAL (HA-077, HA-235).
+    private func findEndOfWAL(_ rewind: Rewind) async -> (LocalPosition, isStopped: Bool)? {
+        if let running = try? await connections.status.running(by: time.now + .seconds(2)) {
+            return LocalPosition(running).map { ($0, isStopped: false) }
+        }
+        guard let control = try? await instance.controlData.read(by: time.now + .seconds(2)) else { return nil }
+        if let position = LocalPosition(control) { return (position, isStopped: !tracker.isRunning) }
+        guard await tracker.terminateOrphans(), control.allowsRewind, !tracker.isRunning else { return nil }
+        do throws(JobFailure) { try await preparer.correctPermissions() } catch { log.error("\(error)") }
+        await preparer.removeEmptyLockFiles()
+        log.info("doing crash recovery in a single user mode")
+        if let problem = await rewind.recoverInSingleUserMode() { log.error("\(problem)") }
+        let recovered = try? await instance.controlData.read(by: time.now + .seconds(2))
+        return recovered.flatMap { LocalPosition($0) }.map { ($0, isStopped: true) }
+    }
+
+    /// Stops a replica that waits for the rest of a ``TornRecord``, and erases the record. The HA loop starts the replica again.
+    private func eraseTornRecord(_ server: LocalServer, leader: ServerAddress) async {
+        let deadline = time.now + .seconds(5)
+        guard let running = try? await connections.status.running(by: deadline), let standby = running.standby,
+            standby.position > standby.replayed, let size = await connections.walSegmentSize(by: deadline),
+            let record = await TornRecord.find(
+                on: running, segmentSize: size, leader: instance.settings.replicationConnection(to: leader),
+                by: deadline, time: time),
+            // restore_command can bring the record back, and that must not cause a restart loop.
+            record != lastErasedRecord
+        else { return }
+        log.warning("restarting PostgreSQL to discard the incomplete WAL record at \(record.position)")
+        do throws(JobFailure) { try await controller.stop(.fast, by: time.now + .seconds(60)) } catch {
+            return log.error("\(error)")
+        }
+        // Replay must not have passed the record between the query and the shutdown.
+        guard let control = try? await instance.controlData.read(by: time.now + .seconds(2)),
+            control.state == .shutDownInRecovery, (control.minimumRecoveryEnd ?? .zero) <= record.position
+        else { return }
+        lastErasedRecord = record
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in try record.erase(in: server.files.wal) }
+        } catch { log.error("\(error)") }
+    }
+
+    // MARK: rewinding
+
+    func rewind(from leader: Member) async -> RewindOutcome {
+        guard let endpoint = leader.endpoint else { return .notNow("\(leader.name) has not said where it is") }
+        return await rewind(from: ServerAddress(endpoint), needsCheckpoint: false)
+    }
+
+    func rewind(from remote: RemoteSource) async -> RewindOutcome {
+        guard let address = ServerAddress(remote) else { return .notNow("standby_cluster names no server") }
+        return await rewind(from: address, needsCheckpoint: true)
+    }
+
+    /// - Parameter needsCheckpoint: Whether to run a checkpoint on `source` first. A remote primary does not publish whether it
+    ///   has completed one since its promotion.
+    private func rewind(from source: ServerAddress, needsCheckpoint: Bool) async -> RewindOutcome {
+        guard let server = try? await instance.server() else {
+            return .notNow("the version of the data directory is not known")
+        }
+        let rewind = Rewind(server: server, programs: instance.programs, logger: log, time: time)
+        var outcome: RewindOutcome
+        if needsCheckpoint, let problem = await rewind.checkpoint(on: source) {
+            outcome = .notNow("Can not use remote_member for rewind: \(problem)")
+        } else if waitsForDiskSpace, let path = await offPool({ FullVolume.find(server.files) }) {
+            outcome = .notNow("the volume of \"\(path)\" is full")
+        } else {
+            await preparer.removeEmptyLockFiles()
+            outcome = await rewind.run(from: source) {
+                await self.lostWAL.preserveLostWAL(comparedWith: source, called: "\(source)")
+            }
+            writer.invalidateFiles()
+        }
+        // Only another run can finish a partial rewind. If that run lacks WAL, its failure is final.
+        if waitsForDiskSpace, case .failed(let reason, _) = outcome, FullVolume.isReported(in: reason) {
+            outcome = .failed(reason, isFinal: false)
+        }
+        obstacle =
+            switch outcome {
+            case .notNow(let reason), .failed(let reason, isFinal: false): reason
+            case .rewound, .cancelled, .failed: nil
+            }
+        return outcome
+    }
+
+    /// False if a failed rewind is allowed to delete the data directory, because that frees the space without an operator.
+    private var waitsForDiskSpace: Bool {
+        !instance.cluster.removeDataDirectoryOnRewindFailure && !instance.cluster.removeDataDirectoryOnDivergedTimelines
+    }
+}
+
+extension Rewinder: Rewinding {}

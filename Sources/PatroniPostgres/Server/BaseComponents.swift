@@ -1,0 +1,41 @@
+// The lowest layer of the components that manage the local PostgreSQL server.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+
+/// References to the components that all others build on, including those in other modules. This value has no mutable state.
+@PostgresActor
+package struct BaseComponents {
+    package let time: any TimeSource
+    package let log: Logger
+    package let instance: LocalInstance
+    package let tracker: PostmasterTracker
+    package let connections: ServerConnections
+    package let writer: ConfigurationWriter
+    let scripts: Scripts
+    /// Kills the server if the agent cannot stop it in time.
+    let fencer: FencerGuard?
+    /// A component yields to this continuation to start an HA cycle immediately.
+    let changes: AsyncStream<Void>.Continuation
+    let changeStream: AsyncStream<Void>
+
+    /// - Parameter programs: Replaces the binaries that `configuration` specifies, for example to run them as another user.
+    package init(
+        _ configuration: AgentConfiguration, cluster: ClusterSettings, time: any TimeSource, logger: Logger,
+        guards: LeaseGuards? = nil, programs: PostgresPrograms? = nil
+    ) {
+        self.time = time
+        log = logger
+        fencer = guards?.fencer
+        (changeStream, changes) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        scripts = Scripts(
+            scope: configuration.scope, configuration.postgres, time: time,
+            logger: Logger(label: "\(logger.label).callback_executor"))
+        instance = LocalInstance(configuration, cluster: cluster, programs: programs, time: time)
+        tracker = PostmasterTracker(instance: instance, fencer: fencer, changes: changes, time: time, log: logger)
+        connections = ServerConnections(instance: instance, time: time)
+        writer = ConfigurationWriter(instance: instance, tracker: tracker, time: time, log: logger)
+    }
+}

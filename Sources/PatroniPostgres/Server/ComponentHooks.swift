@@ -1,0 +1,25 @@
+// The protocols through which the server components call modules above this one.
+
+import PatroniClusterModel
+
+/// Receives the events that determine which transactions a member has lost.
+@PostgresActor
+package protocol LostWALRecording: Sendable {
+    /// Records and copies the WAL that the stopped server has and `leader` lacks. Log messages refer to the leader as `name`.
+    func preserveLostWAL(comparedWith leader: ServerAddress, called name: String) async
+    /// Called before every start, while `pg_control` still describes the server's previous role.
+    func serverWillStart(_ server: LocalServer, asReplica: Bool) async
+    /// Called when a promotion has completed.
+    func serverWasPromoted()
+}
+
+/// The state of a major upgrade, as far as it affects an observation of the server.
+@PostgresActor
+package protocol UpgradeStateReporting: Sendable {
+    /// The identifier of a complete new cluster that has not replaced the data directory yet.
+    var convertedCluster: SystemIdentifier? { get }
+    /// Why neither the old nor the new data directory can be used, or nil if the data directory is usable.
+    var dataDirectoryObstacle: String? { get }
+    /// Whether a copy of the old cluster has yet to be deleted.
+    var hasRetiredCopy: Bool { get }
+}

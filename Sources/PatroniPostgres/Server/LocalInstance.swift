@@ -1,0 +1,91 @@
+// The settings, binaries and version of the local PostgreSQL server.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Describes the local server according to the current configuration. A reload can change the description at any suspension point.
+@PostgresActor
+package final class LocalInstance {
+    package let name: MemberName
+    private let scope: String
+    private let time: any TimeSource
+
+    package private(set) var settings: PostgresSettings
+    package private(set) var cluster: ClusterSettings
+    package private(set) var programs: PostgresPrograms
+    /// The version in the format of `server_version_num`, or nil if it has yet to be determined.
+    private(set) var version: Int?
+    /// Increases whenever the settings are replaced.
+    private(set) var revision = 0
+
+    init(
+        _ configuration: AgentConfiguration, cluster: ClusterSettings, programs: PostgresPrograms?,
+        time: any TimeSource
+    ) {
+        name = configuration.name
+        scope = configuration.scope
+        settings = configuration.postgres
+        self.cluster = cluster
+        self.programs =
+            programs
+            ?? PostgresPrograms(
+                binDirectory: configuration.postgres.binDirectory, programNames: configuration.postgres.programNames)
+        self.time = time
+    }
+
+    package var controlData: ControlDataReader {
+        ControlDataReader(dataDirectory: settings.dataDirectory, programs: programs, time: time)
+    }
+
+    /// Returns a snapshot of the server's description with the version of the data directory (HA-319).
+    ///
+    /// - Throws: If `PG_VERSION` is unreadable. The volume might not be mounted, so the caller must not write any file (HA-390).
+    package func server() async throws(JobFailure) -> LocalServer {
+        let directory = settings.dataDirectory
+        if version == nil {
+            version = await offPool { DataDirectoryVersion.read(directory) }.map { $0 * 10000 }
+        }
+        guard let version else {
+            throw JobFailure("\(directory)/PG_VERSION can't be read: is the volume mounted?")
+        }
+        return server(version: version)
+    }
+
+    /// Returns a snapshot of the server's description without reading the data directory.
+    func server(version: Int) -> LocalServer {
+        LocalServer(scope: scope, name: name, settings: settings, version: version)
+    }
+
+    func update(_ settings: PostgresSettings, cluster: ClusterSettings) {
+        self.settings = settings
+        self.cluster = cluster
+        (programs.binDirectory, programs.programNames) = (settings.binDirectory, settings.programNames)
+        revision += 1
+    }
+
+    /// Takes the version from a running server, which also reports the minor version.
+    func recordVersion(of running: RunningServer) { version = running.version }
+
+    /// Takes the version from the installed binaries, because the data directory does not exist yet.
+    func readVersionFromBinaries() async throws(JobFailure) {
+        let result: ProgramResult
+        do throws(ProgramError) {
+            result = try await programs.run(.postgres, ["--version"], english: true, by: time.now + .seconds(10))
+        } catch { throw JobFailure("\(error); is postgresql.bin_dir right?") }
+        guard let word = result.output.split(separator: " ").first(where: { $0.first?.isNumber == true }),
+            let major = Int(word.prefix { $0.isNumber })
+        else {
+            throw JobFailure(
+                "\(programs.path(.postgres)) does not tell its version: \(result.complaint); is postgresql.bin_dir right?"
+            )
+        }
+        if let obstacle = OldestVersion.obstacle(major) { throw JobFailure(obstacle) }
+        version = major * 10000
+    }
+
+    /// Call this method after the data directory has been created, replaced or removed.
+    package func invalidateVersion() { version = nil }
+}

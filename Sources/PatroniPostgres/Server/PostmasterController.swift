@@ -1,0 +1,94 @@
+// Starts, stops, promotes, suspends and adopts the local PostgreSQL server.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// The entry point for every change to the server's processes.
+@PostgresActor
+struct PostmasterController {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let scripts: Scripts
+    private let time: any TimeSource
+    private let log: Logger
+    private let configuration: ConfigurationManager
+    private let launcher: ServerLauncher
+    private let promotion: PromotionManager
+    private let shutdown: ShutdownSupervisor
+
+    init(
+        _ base: BaseComponents, configuration: ConfigurationManager, launcher: ServerLauncher,
+        promotion: PromotionManager
+    ) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        scripts = base.scripts
+        time = base.time
+        log = base.log
+        self.configuration = configuration
+        self.launcher = launcher
+        self.promotion = promotion
+        shutdown = ShutdownSupervisor(base)
+    }
+
+    /// Takes over a running server that this agent did not start, if there is one.
+    func adoptRunningServer(by deadline: Moment) async {
+        guard let postmaster = await tracker.discover(by: deadline) else { return }
+        configuration.recordAdoption()
+        await postmaster.withdrawPromotion()
+        let address = await postmaster.place(unlike: instance.settings.place, by: deadline)
+        if let address {
+            log.warning("PostgreSQL listens on port \(address.port) until it is restarted: its settings have changed")
+        }
+        await connections.reconfigure(runningAddress: address)
+    }
+
+    func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
+        try await launcher.start(as: start, timeout: timeout)
+    }
+
+    func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
+        await adoptRunningServer(by: time.now + .seconds(2))
+        guard let postmaster = tracker.postmaster else {
+            if let error = tracker.postmasterLookupError { throw JobFailure("PostgreSQL was not stopped: \(error)") }
+            return
+        }
+        if mode != .immediate { await scripts.runBeforeStop(stopDeadline: deadline) }
+        if let refusal = Permission.current.refusal(at: time.now) {
+            throw JobFailure("PostgreSQL was not stopped: \(refusal)")
+        }
+        await connections.closeAll()
+        try await shutdown.shutDown(postmaster, mode, by: deadline)
+        tracker.recordStop()
+        writer.invalidateRecovery()
+    }
+
+    func promote(
+        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+    ) async throws(JobFailure) {
+        try await promotion.promote(claim, by: deadline, onSignalled: onSignalled)
+    }
+
+    func checkpoint(by deadline: Moment) async throws(JobFailure) {
+        do throws(SQLError) {
+            try await SQLConnection.ask(connections.maintenanceParameters, "CHECKPOINT", by: deadline, time: time)
+        } catch { throw JobFailure(error.description) }
+    }
+
+    func suspend() async { await tracker.postmaster?.hold(time: time) }
+
+    func resume(before end: Moment?) async -> Bool { await tracker.postmaster?.goOn(before: end, time: time) ?? true }
+
+    func hasRunningProcesses() async -> Bool { await tracker.postmaster?.hasRunningProcesses() ?? false }
+}
+
+extension PostmasterController: PostmasterControl {}

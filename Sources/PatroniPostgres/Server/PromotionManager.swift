@@ -1,0 +1,156 @@
+// Promotes PostgreSQL and tracks a promotion request until it takes effect.
+
+import Glibc
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Owns the ``PromotionMarker``, and stops a server whose promotion completes too late.
+@PostgresActor
+final class PromotionManager {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let fencer: FencerGuard?
+    private let time: any TimeSource
+    private let log: Logger
+    private let slotVerifier: LogicalSlotVerifier
+    private let lostWAL: any LostWALRecording
+    private let shutdown: ShutdownSupervisor
+
+    private var hasExitedDuringPromotion = false
+    /// Whether the ``PromotionMarker`` exists, or nil until the data directory has been checked.
+    private var hasMarker: Bool?
+
+    init(_ base: BaseComponents, slotVerifier: LogicalSlotVerifier, lostWAL: any LostWALRecording) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        fencer = base.fencer
+        time = base.time
+        log = base.log
+        self.slotVerifier = slotVerifier
+        self.lostWAL = lostWAL
+        shutdown = ShutdownSupervisor(base)
+    }
+
+    /// Implements ``PostmasterControl/promote(_:by:onSignalled:)``.
+    func promote(
+        _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
+    ) async throws(JobFailure) {
+        guard let postmaster = tracker.postmaster else { throw JobFailure("PostgreSQL is not running") }
+        let parametersToRestore = hasExitedDuringPromotion ? try await writer.disableRestoreCommand() : nil
+        try await skipTimelines(of: claim)
+        let wasRequested = hasMarker == true
+        try await createMarker()
+        do throws(PostmasterError) { try await postmaster.promote(time: time) } catch {
+            if !wasRequested { await removeMarker(by: time.now + .seconds(1)) }
+            throw JobFailure(error.description)
+        }
+        await onSignalled()
+        let unverified = slotVerifier.unverifiedSlots
+        if !unverified.isEmpty {
+            log.warning(
+                "Logical replication slots that might be unsafe to use after promote: \(unverified.joined(separator: ", "))"
+            )
+        }
+        // The wait runs in a separate task, because cancelling the job does not revoke the request and its result is needed.
+        let isPrimary = await Task { await waitForPromotion(of: postmaster, by: deadline) }.value
+        try await shutdown.stopIfLate(postmaster, isOpen: isPrimary)
+        hasExitedDuringPromotion = !isPrimary && postmaster.hasExited
+        if isPrimary {
+            await removeMarker(by: time.now + .seconds(1))
+            if let parametersToRestore { await writer.enableRestoreCommand(parametersToRestore) }
+            lostWAL.serverWasPromoted()
+            return
+        }
+        if hasExitedDuringPromotion {
+            throw JobFailure("PostgreSQL ended during the promotion; the server's log tells why")
+        }
+        // This case occurs when the agent exits in maintenance mode. The server completes the promotion by itself.
+        if Permission.current.isCalledOff { throw JobFailure("called off during the promotion") }
+        // The server must be stopped, because the promotion could complete after another member has become the leader.
+        try await shutdown.shutDown(postmaster, .immediate, by: time.now + ShutdownSupervisor.latePrimaryTimeout)
+        throw JobFailure("PostgreSQL was not promoted in time, and was stopped")
+    }
+
+    /// Brings the marker in line with the observed `status`. Returns whether the server might still act on a promotion request.
+    func updatePendingRequest(for status: ServerStatus, by deadline: Moment) async -> Bool {
+        // A base backup can contain the marker of its source, so it is always removed from a stopped server's directory.
+        if status == .stopped || status.isPrimary && hasMarker != false {
+            await removeMarker(by: deadline)
+        } else if hasMarker == nil {
+            let path = PromotionMarker.path(in: instance.settings.dataDirectory)
+            let exists = await offPool(by: deadline, time: time) { FileReading.exists(path) }
+            hasMarker = hasMarker ?? exists
+        }
+        return hasMarker == true
+    }
+
+    /// Returns whether the server accepts writes by `deadline`. The startup process can overlook the request for five seconds, so
+    /// it is signalled repeatedly.
+    private func waitForPromotion(of postmaster: Postmaster, by deadline: Moment) async -> Bool {
+        var nextSignal = time.now + .milliseconds(100)
+        while time.now < deadline, !postmaster.hasExited {
+            if await acceptsWrites() {
+                writer.invalidateRecovery()
+                return true
+            }
+            if Permission.current.isCalledOff { return false }
+            if time.now > nextSignal {
+                try? postmaster.nudge()
+                nextSignal = time.now + .milliseconds(200)
+            }
+            await time.sleep(until: time.now + .milliseconds(5))
+        }
+        return false
+    }
+
+    /// If the server rejects the agent's connection, the result comes from `pg_control`, which changes at the same moment.
+    private func acceptsWrites() async -> Bool {
+        do throws(SQLError) { return try await connections.status.running(by: time.now + .seconds(2)).isPrimary } catch
+        {
+            guard LoginRefusal(error) != nil else { return false }
+            if (try? await instance.controlData.read(by: time.now + .seconds(1)))?.state == .inProduction {
+                return true
+            }
+            // The pause limits the number of rejections in the server log.
+            await time.sleep(until: time.now + .milliseconds(200))
+            return false
+        }
+    }
+
+    /// Writes history files for the timelines that other promotions have claimed, so that PostgreSQL does not reuse their IDs.
+    private func skipTimelines(of claim: TimelineClaim) async throws(JobFailure) {
+        guard let last = claim.skipped.last else { return }
+        let wal = try await instance.server().files.wal
+        do throws(FileError) {
+            try await changeOffPool(wal) { () throws(FileError) in
+                try SkippedTimelines.write(claim.skipped, leaving: claim.own, in: wal)
+            }
+        } catch { throw JobFailure("the numbers of other timelines could not be left out: \(error)") }
+        log.info("Promoting to timeline \(claim.new): up to \(last) they were given to other promotions")
+    }
+
+    private func createMarker() async throws(JobFailure) {
+        let path = PromotionMarker.path(in: instance.settings.dataDirectory)
+        do throws(FileError) {
+            try await changeOffPool(path) { () throws(FileError) in try GroupAccess.createFile(path) }
+        } catch { throw JobFailure(error.description) }
+        hasMarker = true
+        fencer?.setPromotionPending(true)
+    }
+
+    private func removeMarker(by deadline: Moment) async {
+        let path = PromotionMarker.path(in: instance.settings.dataDirectory)
+        hasMarker = false
+        fencer?.setPromotionPending(false)
+        _ = await offPool(by: deadline, time: time) { unlink(path) }
+    }
+}

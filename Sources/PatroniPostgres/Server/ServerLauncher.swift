@@ -1,0 +1,187 @@
+// Starts PostgreSQL: writes its files, launches the postmaster and waits until it accepts connections.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+struct ServerLauncher {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let time: any TimeSource
+    private let log: Logger
+    private let configuration: ConfigurationManager
+    private let restarts: PendingRestartTracker
+    private let lostWAL: any LostWALRecording
+    private let preparer: DataDirectoryPreparer
+    private let shutdown: ShutdownSupervisor
+
+    init(
+        _ base: BaseComponents, configuration: ConfigurationManager, restarts: PendingRestartTracker,
+        lostWAL: any LostWALRecording
+    ) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        time = base.time
+        log = base.log
+        self.configuration = configuration
+        self.restarts = restarts
+        self.lostWAL = lostWAL
+        preparer = DataDirectoryPreparer(base)
+        shutdown = ShutdownSupervisor(base)
+    }
+
+    /// Determines the configuration for `role` and launches the server with it.
+    func start(as role: ServerStart, timeout: Duration) async throws(JobFailure) {
+        await waitForExternalStop()
+        guard await tracker.terminateOrphans() else { throw JobFailure("processes of the last server are still there") }
+        let server = try await instance.server()
+        try await completePointInTimeRecovery(server, before: role)
+        let recovery: RecoverySettings? =
+            if case .standby(let upstream) = role {
+                writer.recoverySettings(for: upstream, server)
+            } else { nil }
+        if recovery != nil { writer.resetSynchronousNames() }
+        var parameters = writer.desiredParameters(server)
+        var pending = PendingRestart()
+        let report = (try? await instance.controlData.report(by: time.now + .seconds(5))) ?? []
+        // The control data are logged before the start, because a running server changes them (HA-082).
+        log.debug("pg_controldata:\n\(report.map { "  \($0.label): \($0.value)" }.joined(separator: "\n"))")
+        if recovery != nil, !report.isEmpty {
+            let lines = Dictionary(report.map { ($0.label, $0.value) }, uniquingKeysWith: { $1 })
+            (parameters, pending) = ServerParameters.raisedForStandby(parameters, controlData: lines)
+        }
+        await lostWAL.serverWillStart(server, asReplica: recovery != nil)
+        parameters = await raiseForExistingSlots(parameters, &pending)
+        try await launch(server, WantedConfiguration(parameters: parameters, recovery: recovery), timeout: timeout)
+        restarts.replace(with: pending)
+    }
+
+    /// Writes `desired` to the configuration files, launches the postmaster and waits until it accepts connections.
+    func launch(_ server: LocalServer, _ desired: WantedConfiguration, timeout: Duration) async throws(JobFailure) {
+        restarts.replace(with: PendingRestart())
+        await connections.reconfigure(runningAddress: nil)
+        let parameters = desired.parameters
+        try await preparer.correctPermissions()
+        await preparer.removeEmptyLockFiles(socketDirectories: parameters["unix_socket_directories"])
+        if desired.recovery != nil { await removeUnusedHistoryFiles(server) }
+        try await writer.write(desired, server)
+        let launch = PostmasterLaunch(
+            dataDirectory: instance.settings.dataDirectory, configurationFile: server.files.configuration,
+            options: ServerParameters.options(parameters), isOrphan: true)
+        let asPrimary = desired.recovery == nil
+        let previousLogList = await PostmasterFailure.logList(in: launch.dataDirectory)
+        let started = try await tracker.spawn(launch, asPrimary: asPrimary)
+        configuration.recordLaunch()
+        log.info("postmaster pid=\(started.pid)")
+        let outcome = await started.waitUntilReady(by: time.now + timeout, asPrimary: asPrimary)
+        if asPrimary { try await shutdown.stopIfLate(started, isOpen: outcome == .ready) }
+        switch outcome {
+        case .ready: await backUpConfigurationFiles(parameters, server)
+        case .stillStarting:
+            if Permission.current.isCalledOff { throw JobFailure("called off while starting") }
+            log.warning("PostgreSQL is still starting after \(timeout.wholeSeconds) s")
+        case .exited(let status):
+            let failure = await diagnoseFailedStart(launch, server, status: status, previousLogList: previousLogList)
+            if parameters["unix_socket_directories"] == nil {
+                await preparer.removeEmptyLockFilesInDefaultDirectories(server)
+            }
+            throw failure
+        }
+    }
+
+    /// Returns a failure that explains why the postmaster exited.
+    ///
+    /// - Parameter previousLogList: The result of ``PostmasterFailure/logList(in:)`` before the start.
+    func diagnoseFailedStart(
+        _ launch: PostmasterLaunch, _ server: LocalServer, status: Int32?, previousLogList: FileStamp?
+    ) async -> JobFailure {
+        // PostgreSQL's configuration check briefly creates postmaster.pid, which must not be mistaken for a running server.
+        await tracker.withDiscoverySuspended {
+            let failure = PostmasterFailure(
+                launch: launch, programs: instance.programs, version: server.version / 10000,
+                formerList: previousLogList)
+            // The deadline is short, because a leader that cannot start releases the leader lock only afterwards.
+            return JobFailure(await failure.text(status: status, by: time.now + .seconds(3)))
+        }
+    }
+
+    /// Raises the parameters that the existing slots require, and adds the postponed changes to `pending`.
+    ///
+    /// PostgreSQL does not start if its parameters are too low for its slots, so a single change of the dynamic configuration could
+    /// otherwise prevent every member from starting.
+    func raiseForExistingSlots(_ parameters: Parameters, _ pending: inout PendingRestart) async -> Parameters {
+        let directory = instance.settings.dataDirectory
+        let version = instance.version ?? 0
+        let slots = await offPool { SlotsOnDisk(directory) }
+        let raised = ServerParameters.raised(parameters, for: slots, version: version)
+        for (name, change) in raised.pendingRestart.changes.sorted(by: { $0.key < $1.key }) {
+            pending[name] = change
+            let reason =
+                name == "wal_level"
+                ? "there are logical slots (\(slots.logical.joined(separator: ", ")))"
+                : "there are \(slots.count) slots"
+            log.warning(
+                "\(name) stays \(change.oldValue) as long as \(reason); \(change.newValue) waits for a restart after that"
+            )
+        }
+        return raised.parameters
+    }
+
+    /// Gives an operator's `pg_ctl stop` time to notice that the pid file is gone. If a new server recreated the file first,
+    /// `pg_ctl` would wait for a minute. A crash leaves the pid file in place, so a restart after a crash is not delayed.
+    private func waitForExternalStop() async {
+        let file = instance.settings.dataDirectory + "/postmaster.pid"
+        guard let exit = tracker.lastExit,
+            await offPool(by: time.now + .seconds(1), { FileReading.exists(file) }) == false
+        else { return }
+        await time.sleep(until: exit + .milliseconds(300))
+    }
+
+    /// Recovers a restored data directory to its recovery target, if it has one.
+    ///
+    /// - Throws: If the recovery fails, or if `role` has an upstream, because replication would continue past the target.
+    private func completePointInTimeRecovery(_ server: LocalServer, before role: ServerStart) async throws(JobFailure) {
+        guard let target = await writer.pendingRecoveryTarget(server) else { return }
+        if case .standby(let upstream) = role, upstream != .nobody {
+            throw JobFailure(
+                "cannot start as a replica: the restored data directory has a recovery target (\(target)). To recover the "
+                    + "cluster to that point, stop all other members and restart this agent. To replicate instead, remove "
+                    + "the target from \"\(server.files.automaticConfiguration)\"")
+        }
+        try await preparer.correctPermissions()
+        log.warning("starting point-in-time recovery of the restored data directory (\(target))")
+        try await tracker.withDiscoverySuspended { () async throws(JobFailure) in
+            do throws(JobFailure) {
+                try await PointInTimeRecovery(server: server, programs: instance.programs, time: time).run(to: target)
+            } catch { throw JobFailure("could not recover to \(target): \(error)") }
+            log.warning("point-in-time recovery is complete; PostgreSQL continues on a new timeline")
+            // The next write of the configuration would also remove the recovery settings, but with a misleading warning.
+            _ = await offPool { try? ServerFileWriter(files: server.files).stripAutomaticConfiguration() }
+        }
+    }
+
+    /// Removes the history files of an abandoned promotion. A replica does not start if it cannot follow the newest timeline.
+    private func removeUnusedHistoryFiles(_ server: LocalServer) async {
+        let wal = server.files.wal
+        do throws(FileError) {
+            let removed = try await changeOffPool(wal) { () throws(FileError) -> [Timeline] in
+                try SkippedTimelines.removeUnused(in: wal)
+            }
+            if !removed.isEmpty { log.info("forgot timelines that a promotion was to leave out: \(removed)") }
+        } catch { log.warning("history files of a promotion that did not take place may be left: \(error)") }
+    }
+
+    private func backUpConfigurationFiles(_ parameters: Parameters, _ server: LocalServer) async {
+        do throws(FileError) {
+            try await ServerConfiguration(server).saveBackups(parameters)
+        } catch { log.warning("the configuration files could not be copied into the data directory: \(error)") }
+    }
+}

@@ -1,0 +1,106 @@
+// Shuts a postmaster down, and escalates if the shutdown does not make progress.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Escalates from the requested shutdown mode to an immediate shutdown, and from there to SIGKILL.
+@PostgresActor
+struct ShutdownSupervisor {
+    /// How long a primary that opened too late has to obey an immediate shutdown before it is killed.
+    static let latePrimaryTimeout: Duration = .seconds(1)
+    private static let pollInterval: Duration = .milliseconds(250)
+
+    private let instance: LocalInstance
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(_ base: BaseComponents) {
+        instance = base.instance
+        time = base.time
+        log = base.log
+    }
+
+    /// Returns when the server has exited or can never run again.
+    func shutDown(_ server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
+        if try signal(server, mode) { return }
+        guard mode == .immediate else { return try await waitForExit(of: server, mode, by: deadline) }
+        // The wait runs in a separate task, because the server must exit even if the job is cancelled. In a cancelled task every
+        // wait returns at once, so the server would be killed without a chance to exit.
+        let wait = Task {
+            await Result.of { () async throws(JobFailure) in try await waitForExit(of: server, mode, by: deadline) }
+        }
+        try await wait.value.get()
+    }
+
+    /// Stops a primary and throws if the job's permission has expired, because another member might be the leader.
+    ///
+    /// A cancelled job also stops a primary that is not open yet, because the HA loop can only manage a primary that it observes.
+    func stopIfLate(_ primary: Postmaster, isOpen: Bool) async throws(JobFailure) {
+        let permission = Permission.current
+        let isLate = permission.isPrimaryOver(at: time.now) || permission.isCalledOff && !isOpen
+        guard permission.isPrimaryLimited, isLate, !primary.hasExited else { return }
+        let reason = permission.refusal(at: time.now, asPrimary: true) ?? ""
+        log.error("PostgreSQL became a primary too late (\(reason)): stopping it")
+        var timeout = Self.latePrimaryTimeout
+        // If the job was cancelled while this member still holds the leader lock, there is time for a clean shutdown.
+        if !permission.isPrimaryOver(at: time.now) {
+            let deadline = time.now + .seconds(2)
+            let stop = Task { (try? await shutDown(primary, .fast, by: deadline)) != nil }
+            if await stop.value { throw JobFailure("PostgreSQL was stopped again: \(reason)") }
+            timeout = .seconds(10)
+        }
+        try await shutDown(primary, .immediate, by: time.now + timeout)
+        throw JobFailure("PostgreSQL was stopped again: \(reason)")
+    }
+
+    private func waitForExit(of server: Postmaster, _ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
+        // The role comes from pg_control, because the recovery settings of an adopted server might be unknown.
+        let isPrimary = (try? await instance.controlData.read(by: time.now + .seconds(1)))?.state == .inProduction
+        var supervision = StopSupervision(mode, since: time.now, settings: instance.cluster, isPrimary: isPrimary)
+        while !Task.isCancelled, deadline.map({ time.now < $0 }) ?? true {
+            let next = time.now + Self.pollInterval
+            if await server.process.waitForExit(by: min(deadline ?? next, next), time: time) { return }
+            let control = try? await instance.controlData.read(by: time.now + .seconds(1))
+            switch supervision.step(await server.lookWhileStopping(control?.state), at: time.now) {
+            case .wait: break
+            case .endSenders(let senders):
+                log.warning(
+                    "PostgreSQL can't stop while it waits for standbys that it can't reach: ending their senders \(senders)"
+                )
+                await server.endSenders(senders)
+            case .stopImmediately(let cause):
+                log.error("\(cause.rawValue): stopping PostgreSQL without a checkpoint")
+                return try await shutDown(server, .immediate, by: deadline)
+            case .kill(let cause):
+                log.error("killing PostgreSQL: \(cause.rawValue)")
+                return try await kill(server)
+            }
+        }
+        if server.hasExited { return }
+        guard mode == .immediate else { throw JobFailure("PostgreSQL has not stopped in time") }
+        log.error("PostgreSQL did not obey an immediate stop, killing it")
+        try await kill(server)
+    }
+
+    /// Sends the shutdown signal. Returns true if the server has already exited.
+    private func signal(_ server: Postmaster, _ mode: StopMode) throws(JobFailure) -> Bool {
+        do throws(PostmasterError) { return try server.signalStop(mode) } catch { throw JobFailure(error.description) }
+    }
+
+    /// A killed process never executes another instruction, so it cannot write or acknowledge anything. The kill therefore
+    /// succeeds even if the process remains blocked in the kernel, for example on an unresponsive disk.
+    private func kill(_ server: Postmaster) async throws(JobFailure) {
+        switch await server.kill(by: time.now + .seconds(3)) {
+        case .stopped: break
+        case .failed(let reason): throw JobFailure(reason)
+        case .stillRunning:
+            log.error(
+                "PostgreSQL is killed but hangs in the operating system, perhaps on its disk; it will not run again")
+        }
+    }
+}

@@ -1,0 +1,52 @@
+// Determines which of a replica's logical slots are safe to use after a failover.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+final class LogicalSlotVerifier {
+    private let instance: LocalInstance
+    private let time: any TimeSource
+    private let log: Logger
+
+    private var readiness = SlotReadiness()
+    /// The logical slots that might lack changes after a promotion.
+    private(set) var unverifiedSlots: [String] = []
+
+    init(_ base: BaseComponents) {
+        instance = base.instance
+        time = base.time
+        log = base.log
+    }
+
+    /// Compares the `catalog_xmin` of each unverified slot with the leader's (HA-275). A stale slot is never considered safe.
+    func verify(_ round: SlotRound, _ desired: SlotWishes, by deadline: Moment) async {
+        await compareWithLeader(round.horizons.filter { !round.stale.contains($0.key) }, desired, by: deadline)
+        unverifiedSlots += round.stale
+    }
+
+    /// Requires a new verification of slots that have been copied again.
+    func reset(_ names: [String]) { readiness.forget(names) }
+
+    private func compareWithLeader(_ local: [String: TransactionID], _ desired: SlotWishes, by deadline: Moment) async {
+        unverifiedSlots = readiness.doubtful(local.keys)
+        guard !unverifiedSlots.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
+            let server = try? await instance.server()
+        else { return }
+        let physicalSlot = desired.cluster.nextToLeader(from: desired.me, tags: desired.tags).slotName
+        do throws(SQLError) {
+            var onLeader = try await LogicalSlotCopy.horizons(
+                of: unverifiedSlots + [physicalSlot], on: leader, server, by: deadline, time: time)
+            let physicalHorizon = onLeader.removeValue(forKey: physicalSlot)
+            for name in readiness.judge(ours: physicalHorizon, there: onLeader, here: local) {
+                log.info("Logical slot \(name) is safe to be used after a failover")
+            }
+            unverifiedSlots = readiness.doubtful(local.keys)
+        } catch { log.debug("whether logical slots are safe after a failover is not known yet: \(error)") }
+    }
+}

@@ -1,0 +1,186 @@
+// Reconciles replication slots in every cycle, and copies missing logical slots from the primary.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+final class SlotManager {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let changes: AsyncStream<Void>.Continuation
+    private let time: any TimeSource
+    private let log: Logger
+    private let controller: PostmasterController
+    private let verifier: LogicalSlotVerifier
+
+    /// The LSN of each slot at the last reconciliation.
+    private(set) var positions: [String: LSN] = [:]
+    /// The logical slots that this replica has to copy from the primary.
+    private(set) var missingSlots: [String] = []
+    /// Why a slot that this member should have is missing or unusable, by slot name.
+    private(set) var problems: [String: String] = [:]
+    /// The permanent logical slots of this member. A slot is copied only if it matches its definition here (HA-274).
+    private var configuredLogicalSlots: [String: LogicalSlot] = [:]
+    private var unmanagedSlots = UnmanagedSlots()
+    /// The errors in the slot configuration that have already been logged (HA-286, HA-287).
+    private var loggedConfigurationErrors: [String] = []
+    /// The failures of the last reconciliation. A failure that persists is logged once.
+    private var loggedFailures: Set<String> = []
+
+    init(_ base: BaseComponents, controller: PostmasterController, verifier: LogicalSlotVerifier) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        changes = base.changes
+        time = base.time
+        log = base.log
+        self.controller = controller
+        self.verifier = verifier
+    }
+
+    // MARK: reconciling
+
+    func reconcileSlots(_ desired: SlotWishes, by deadline: Moment) async {
+        let plan = WantedSlots.on(
+            desired.me, tags: desired.tags, isLeader: desired.isLeader, cluster: desired.cluster,
+            settings: desired.settings)
+        for error in plan.complaints where !loggedConfigurationErrors.contains(error) { log.error("\(error)") }
+        loggedConfigurationErrors = plan.complaints
+        do throws(SQLError) {
+            let round = try await connections.withMaintenanceConnection(by: deadline) { connection throws(SQLError) in
+                try await SlotKeeper.keep(
+                    plan, ignored: IgnoredSlots(desired.cluster, citusDatabase: instance.settings.citus?.database),
+                    // Until the DCS has a configuration, `ignore_slots` is unknown, so slots are kept as in maintenance mode.
+                    isPaused: desired.settings.isPaused || desired.cluster.configuration == nil,
+                    mayCleanHorizons: desired.mayCleanHorizons, connection, by: deadline,
+                    open: { database throws(SQLError) in
+                        try await self.connections.open(database: database, by: deadline)
+                    },
+                    spare: { await self.reviewUnmanagedSlots($0, plan, desired) })
+            }
+            positions = round.positions
+            report(round)
+            let missing = (round.missing + (await repairableSlots(round, desired, by: deadline))).sorted()
+            // A new cycle starts at once, because other members wait for a created slot and this member has to copy a missing
+            // one. Advancing a slot starts no cycle: slots advance constantly, and on a replica never beyond the replayed LSN.
+            if round.hasMade || missing != missingSlots { changes.yield() }
+            missingSlots = missing
+            configuredLogicalSlots = plan.logical
+            await verifier.verify(round, desired, by: deadline)
+            if desired.mayCleanHorizons { await dropLeftoverFailoverSlots(round.leftovers, desired, by: deadline) }
+        } catch { log.warning("the replication slots could not be arranged: \(error)") }
+        await writer.setHotStandbyFeedback(isEnforced: plan.needsHotStandbyFeedback)
+    }
+
+    /// Updates the grace periods of slots that are not in `plan`, and returns the names of those that must not be dropped yet.
+    private func reviewUnmanagedSlots(
+        _ slots: [ExistingSlot], _ plan: WantedSlots, _ desired: SlotWishes
+    ) -> Set<String> {
+        let names = Set(slots.map(\.name))
+        if desired.settings.isPaused { unmanagedSlots.enterMaintenanceMode() }
+        guard !desired.settings.isPaused, desired.cluster.configuration != nil, let postmaster = tracker.postmaster
+        else { return names }
+        let server = UnmanagedSlots.Server(
+            postmaster: postmaster.pid, version: instance.version ?? 0,
+            isFollower: !desired.isLeader && !desired.cluster.isUnlocked)
+        let review = unmanagedSlots.review(slots, wanted: plan, on: server, grace: desired.settings.ttl, at: time.now)
+        for warning in review.warnings { log.warning("\(warning)") }
+        // A drop that a warning announces can be due in the next cycle.
+        if !review.warnings.isEmpty { changes.yield() }
+        return names.subtracting(review.due)
+    }
+
+    /// Logs dropped slots and new failures, and records the problems for the status page.
+    private func report(_ round: SlotRound) {
+        for case .drop(let slot, let reason) in round.performed {
+            log.warning("dropped replication slot \"\(slot)\": \(reason.rawValue)")
+        }
+        let stale = "needs WAL that this member does not have, and is copied again when its consumer has advanced"
+        let failures = round.failures + round.stale.map { "logical slot \"\($0)\" \(stale)" }
+        for failure in failures where !loggedFailures.contains(failure) {
+            log.warning("replication slots: \(failure)")
+        }
+        loggedFailures = Set(failures)
+        problems = round.problems.mapValues(Redaction.text)
+        for slot in round.missing { problems[slot] = "has not been copied from the primary yet" }
+        for slot in round.stale { problems[slot] = stale }
+    }
+
+    /// Returns the stale slots that a new copy would repair. A copy restarts PostgreSQL, so it is made only if it helps.
+    private func repairableSlots(_ round: SlotRound, _ desired: SlotWishes, by deadline: Moment) async -> [String] {
+        guard !round.stale.isEmpty, let leader = desired.cluster.leaderMember?.endpoint,
+            let server = try? await instance.server()
+        else { return [] }
+        do throws(SQLError) {
+            return try await LogicalSlotCopy.usable(
+                round.stale, withWALFrom: round.oldestWAL ?? .zero, on: leader, server, by: deadline, time: time)
+        } catch {
+            log.warning("could not query the leader's logical slots: \(error)")
+            return []
+        }
+    }
+
+    /// Drops the failover slots of a former primary, because PostgreSQL needs their names to synchronize the leader's slots.
+    private func dropLeftoverFailoverSlots(_ names: [String], _ desired: SlotWishes, by deadline: Moment) async {
+        guard !names.isEmpty, let leader = desired.cluster.leaderMember, leader.name != instance.name,
+            let endpoint = leader.endpoint, let server = try? await instance.server()
+        else { return }
+        do throws(SQLError) {
+            let dropped = try await SlotKeeper.dropLeftovers(
+                names, madeAgainFrom: endpoint, server, connections.maintenanceConnection(by: deadline), by: deadline,
+                time: time)
+            for slot in dropped {
+                log.warning(
+                    "Dropped the failover slot \(slot) of this server's time as the primary: \(leader.name)'s is copied"
+                )
+            }
+        } catch { log.warning("failover slots could not be compared with \(leader.name)'s: \(error)") }
+    }
+
+    // MARK: copying
+
+    func copySlots(_ names: [String], from leader: Member, following upstream: Upstream) async throws(JobFailure) {
+        guard let endpoint = leader.endpoint else { throw JobFailure("\(leader.name) has not said where it is") }
+        let server = try await instance.server()
+        var copy: LogicalSlotCopy
+        do throws(SQLError) {
+            copy = try await LogicalSlotCopy.read(
+                names, from: endpoint, server, by: time.now + .seconds(10), time: time)
+        } catch { throw JobFailure("logical slots could not be read from \(leader.name): \(error)") }
+        missingSlots = []
+        copy.slots.removeAll { slot in
+            let configured = configuredLogicalSlots[slot.name]
+            let matches = configured?.database == slot.database && configured?.plugin == slot.plugin
+            if !matches {
+                log.warning("the logical slot \(slot.name) of \(leader.name) is another one than the configured")
+            }
+            return !matches
+        }
+        if copy.slots.isEmpty { throw JobFailure("\(leader.name) has none of the logical slots") }
+        try await controller.stop(.fast, by: nil)
+        let (directory, slots) = (instance.settings.dataDirectory, copy)
+        do throws(FileError) {
+            try await offPool { () throws(FileError) in try slots.write(dataDirectory: directory) }
+        } catch { log.error("logical slots could not be put in place: \(error)") }
+        verifier.reset(names)
+        do throws(JobFailure) {
+            try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
+        } catch {
+            guard !tracker.isRunning, !Permission.current.isCalledOff else { throw error }
+            // A running replica without these slots is preferable to a stopped one.
+            log.error("PostgreSQL does not start with the copied logical slots, so it goes on without them: \(error)")
+            await offPool { () -> Void in slots.remove(dataDirectory: directory) }
+            try await controller.start(.standby(upstream), timeout: instance.settings.startTimeout)
+        }
+    }
+}
+
+extension SlotManager: SlotManaging {}

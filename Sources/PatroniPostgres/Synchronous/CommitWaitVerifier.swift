@@ -1,0 +1,129 @@
+// Verifies that commits wait for standbys, which `synchronous_standby_names` alone does not prove.
+
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import Synchronization
+
+/// A flag in PostgreSQL's shared memory determines whether any commit waits. Only the checkpointer updates the flag, when it
+/// rereads the configuration, and it does not do so during a fast checkpoint or restartpoint, or while it syncs files. Until then,
+/// `SHOW` and `pg_stat_replication` report synchronous standbys although commits are acknowledged without them.
+///
+/// Once the flag is set, it stays set until the names are empty again.
+@PostgresActor
+struct CommitWaitVerifier {
+    /// How long one attempt watches a primary for a waiting commit. The HA loop retries a failed attempt.
+    private static let attemptTimeout: Duration = .milliseconds(400)
+    private static let checkpointerIsBusy = JobFailure(
+        "PostgreSQL's checkpointer is busy and has not read it, so commits don't wait")
+
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let time: any TimeSource
+
+    init(_ base: BaseComponents) {
+        tracker = base.tracker
+        connections = base.connections
+        time = base.time
+    }
+
+    /// Throws unless commits wait for a standby, or will wait as soon as this replica is promoted.
+    func verifyCommitsWait(by deadline: Moment) async throws(JobFailure) {
+        let attemptDeadline = min(deadline, time.now + Self.attemptTimeout)
+        let sql = "SELECT pg_catalog.pg_is_in_recovery() AS is_standby"
+        guard let row = try? await connections.status.query(sql, by: deadline).first else {
+            throw JobFailure("could not query PostgreSQL to verify the setting")
+        }
+        if row.bool("is_standby") { return try await verifyCheckpointerHasReloaded(by: deadline) }
+        guard let session = try? await connections.open(by: attemptDeadline),
+            await detectWaitingCommit(on: session, by: attemptDeadline)
+        else { throw Self.checkpointerIsBusy }
+    }
+
+    /// Waits until a new session shows `names`, which proves that every server process has been signalled.
+    ///
+    /// The postmaster accepts no connection between reading its files and signalling its children, and each child processes the
+    /// signal before it does anything else.
+    func waitForReload(names: String?, by deadline: Moment) async {
+        let start = time.now
+        let waitDeadline = min(deadline, start + .milliseconds(500))
+        while time.now < waitDeadline {
+            guard let shown = await namesInNewSession(by: waitDeadline) else {
+                // If no session can be opened, a fixed pause is sufficient on all but a heavily loaded host.
+                return await time.sleep(until: start + .milliseconds(100))
+            }
+            if shown == names ?? "" { return }
+            await time.sleep(until: time.now + .milliseconds(5))
+        }
+    }
+
+    /// Returns whether a commit was seen waiting, which proves in every version that the flag is set. A nearby standby
+    /// acknowledges within a fraction of a millisecond, so `session` commits repeatedly while another connection polls.
+    private func detectWaitingCommit(on session: SQLConnection, by deadline: Moment) async -> Bool {
+        let sql = "SELECT 1 FROM pg_catalog.pg_stat_get_activity(NULL) WHERE wait_event = 'SyncRep' LIMIT 1"
+        while time.now < deadline {
+            let commit = TestCommit(on: session, by: deadline)
+            while commit.isInProgress {
+                guard let rows = try? await connections.status.query(sql, by: deadline) else { return false }
+                if !rows.isEmpty { return true }
+            }
+            await time.sleep(until: time.now + .milliseconds(5))
+        }
+        return false
+    }
+
+    /// Verifies the flag on a replica, which cannot commit. The checkpointer must be idle both before and after a new reload.
+    ///
+    /// Between checkpoints a reload wakes the checkpointer, and during a spread checkpoint it rereads the configuration before each
+    /// 100 ms pause. An earlier reload is not sufficient, because PostgreSQL 15 to 17 can lose a wake-up at the end of a checkpoint.
+    private func verifyCheckpointerHasReloaded(by deadline: Moment) async throws(JobFailure) {
+        guard let before = await checkpointerIdleEvent(by: deadline) else { throw Self.checkpointerIsBusy }
+        try tracker.reload()
+        // The postmaster accepts no connection before it has signalled all of its processes.
+        guard let shown = await namesInNewSession(by: deadline) else {
+            throw JobFailure("could not connect to PostgreSQL to verify the setting")
+        }
+        guard !shown.isEmpty else {
+            throw JobFailure(
+                "it is still empty after a reload; check for ALTER SYSTEM and errors in the configuration files")
+        }
+        await time.sleep(until: time.now + .milliseconds(200))
+        guard await checkpointerIdleEvent(by: deadline) == before else { throw Self.checkpointerIsBusy }
+    }
+
+    /// Returns `synchronous_standby_names` as a new session sees it, or nil if PostgreSQL does not respond.
+    private func namesInNewSession(by deadline: Moment) async -> String? {
+        guard let session = try? await connections.open(by: deadline) else { return nil }
+        let sql = "SELECT pg_catalog.current_setting('synchronous_standby_names')"
+        let shown = (try? await session.query(sql, by: deadline))?.first?[0]
+        await session.close()
+        return shown
+    }
+
+    /// Returns the checkpointer's wait event if it is idle, and nil otherwise.
+    private func checkpointerIdleEvent(by deadline: Moment) async -> String? {
+        let sql = """
+            SELECT wait_event FROM pg_catalog.pg_stat_get_activity(NULL)
+            WHERE backend_type = 'checkpointer' AND wait_event IN ('CheckpointerMain', 'CheckpointWriteDelay')
+            """
+        return (try? await connections.status.query(sql, by: deadline))?.first?[0]
+    }
+}
+
+/// A background commit that waits for a synchronous standby if any commit does, regardless of the configured `synchronous_commit`.
+private final class TestCommit: Sendable {
+    private let state = Mutex(true)
+    var isInProgress: Bool { state.withLock { $0 } }
+
+    /// The commit can outlast `deadline` by five seconds, because PostgreSQL logs a warning when a waiting commit is cancelled.
+    init(on session: SQLConnection, by deadline: Moment) {
+        let script = """
+            BEGIN; SET LOCAL synchronous_commit = on;
+            SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', ''); COMMIT
+            """
+        Task {
+            _ = try? await session.execute(script, by: deadline + .seconds(5))
+            state.withLock { $0 = false }
+        }
+    }
+}

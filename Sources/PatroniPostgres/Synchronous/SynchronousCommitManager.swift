@@ -1,0 +1,75 @@
+// Sets `synchronous_standby_names` and verifies that the new value is in effect.
+
+import Logging
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+@PostgresActor
+final class SynchronousCommitManager {
+    private let instance: LocalInstance
+    private let tracker: PostmasterTracker
+    private let connections: ServerConnections
+    private let writer: ConfigurationWriter
+    private let log: Logger
+    private let verifier: CommitWaitVerifier
+
+    /// The names that were last applied, and the writer's revision at that time. A cycle without changes can skip all work.
+    private var applied: (names: SynchronousStandbyNames, revision: Int)?
+    /// The PID of the postmaster whose commits were verified to wait. Setting empty names resets the value to nil.
+    private(set) var verifiedPostmaster: Int32?
+
+    init(_ base: BaseComponents) {
+        instance = base.instance
+        tracker = base.tracker
+        connections = base.connections
+        writer = base.writer
+        log = base.log
+        verifier = CommitWaitVerifier(base)
+    }
+
+    func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
+        try? await connections.status.synchronousStatus(by: deadline)
+    }
+
+    func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure) {
+        writer.useSynchronousNames(names)
+        if let applied, applied == (names, writer.revision) { return }
+        guard let postmaster = tracker.running else { return }
+        let server = try await instance.server()
+        let key = ConfigurationWriter.synchronousNamesParameter
+        var parameters = await writer.effectiveParameters(server)
+        let desired = writer.desiredParameters(server)[key]
+        let isChanged = parameters[key] != desired
+        if isChanged {
+            parameters[key] = desired
+            await writer.writeAndReload(parameters, server)
+            guard writer.written[key] == desired else { throw JobFailure("the settings have not been written yet") }
+            log.info("synchronous_standby_names = '\(desired ?? "")'")
+            await verifier.waitForReload(names: desired, by: deadline)
+        }
+        if !names.isSomebody {
+            verifiedPostmaster = nil
+        } else if verifiedPostmaster != postmaster.pid {
+            try await verifier.verifyCommitsWait(by: deadline)
+            verifiedPostmaster = postmaster.pid
+        }
+        applied = (names, writer.revision)
+        if isChanged { await emitWALRecord(by: deadline) }
+    }
+
+    /// Writes a WAL record for the standbys to acknowledge. The commit of that record does not wait for a standby (HA-395).
+    private func emitWALRecord(by deadline: Moment) async {
+        let record = """
+            DO $$ BEGIN IF NOT pg_catalog.pg_is_in_recovery() THEN SET LOCAL synchronous_commit = off;
+            PERFORM pg_catalog.txid_current(); END IF; END $$
+            """
+        do throws(SQLError) {
+            _ = try await connections.maintenanceConnection(by: deadline).query(record, by: deadline)
+        } catch { log.debug("no record was left for the standbys: \(error)") }
+    }
+}
+
+extension SynchronousCommitManager: SynchronousCommitControl {}
