@@ -55,7 +55,8 @@ let package = Package(
         .package(url: "https://github.com/swiftlang/swift-subprocess", exact: "1.0.2", traits: []),
     ],
     targets: [
-        executable("patroni", "PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning"),
+        executable(
+            "patroni", "PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning", "PatroniWALRecovery"),
         executable("patronictl", "PatroniControl"),
         executable("patroni_simulator", "PatroniSimulation"),
 
@@ -71,7 +72,7 @@ let package = Package(
             "PatroniAgent",
             [
                 "PatroniLoop", "PatroniAPI", "PatroniMembers", "PatroniDCS", "PatroniPostgres", "PatroniConfiguration",
-                argumentParser, logging,
+                "PatroniMajorUpgrade", "PatroniWALRecovery", argumentParser, logging,
             ]),
         module(
             "PatroniAPI", ["PatroniHTTP", "PatroniPorts", "PatroniConfiguration", logging],
@@ -81,17 +82,15 @@ let package = Package(
         module("PatroniSimulation", ["PatroniLoop", "PatroniDCSCore", "CSimulation", argumentParser, logging]),
         module("PatroniLoop", ["PatroniPorts", "PatroniConfiguration", logging]),
         module("PatroniDCSCore", ["PatroniPorts", logging]),
+        module("PatroniMajorUpgrade", ["PatroniPostgres", "PatroniWALRecovery", logging, systemPackage]),
+        module("PatroniWALRecovery", ["PatroniPostgres", "PatroniWAL", logging]),
         module(
             "PatroniPostgres",
-            [
-                "PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "PatroniWALRecovery", "CLibpq",
-                logging,
-            ]),
+            ["PatroniPorts", "PatroniPlatform", "PatroniConfiguration", "PatroniWAL", "CLibpq", logging]),
         module("PatroniHTTP", ["PatroniPlatform", "PatroniConfiguration", logging] + http),
         module("PatroniConfiguration", ["PatroniPlatform", "PatroniHA", "CYAML"]),
         module("PatroniPlatform", ["PatroniClusterModel", "CPlatform", "CFencer", logging, systemPackage]),
         module("PatroniPorts", ["PatroniConfiguration", "PatroniDiagnostics"]),
-        module("PatroniWALRecovery", ["PatroniWAL"]),
         module("PatroniWAL", ["PatroniClusterModel"]),
         module("PatroniDiagnostics", ["PatroniHA"]),
         module("PatroniHA", ["PatroniClusterModel"]),
@@ -120,7 +119,9 @@ let package = Package(
         tests("PatroniPlatformTests", ["PatroniPlatform"]),
         tests("PatroniConfigurationTests", ["PatroniConfiguration"]),
         tests("PatroniDCSTests", ["PatroniSimulation", "PatroniDCS", "KubernetesTestServer"]),
-        tests("PatroniPostgresTests", ["PatroniPostgres", "PatroniSimulation"]),
+        tests(
+            "PatroniPostgresTests",
+            ["PatroniPostgres", "PatroniWALRecovery", "PatroniMajorUpgrade", "PatroniSimulation"]),
         tests("PatroniHTTPTests", ["PatroniHTTP"] + http),
         tests("PatroniAPITests", ["PatroniAPI", "PatroniMembers"]),
         tests("PatroniAgentTests", ["PatroniAgent", "PatroniSimulation", logging]),
@@ -135,7 +136,9 @@ let package = Package(
                 subprocess, systemPackage,
             ]),
         tests("SimulationTests", ["PatroniSimulation", "PatroniPostgres", "PatroniPlatform", "PatroniDiagnostics"]),
-        tests("CompatibilityTests", ["patroni", "patronictl", "PatroniProvisioning", "PatroniWALRecovery"]),
+        tests(
+            "CompatibilityTests",
+            ["patroni", "patronictl", "PatroniProvisioning", "PatroniWALRecovery", "PatroniMajorUpgrade"]),
         tests("TidyTests", ["PatroniDiagnostics", "PatroniConfiguration"]),
     ]
 )

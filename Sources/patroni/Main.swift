@@ -3,8 +3,8 @@
 import PatroniAgent
 import PatroniControl
 import PatroniHelpers
-import PatroniPostgres
 import PatroniProvisioning
+import PatroniWALRecovery
 
 @main
 enum Main {

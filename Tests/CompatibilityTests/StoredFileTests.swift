@@ -4,12 +4,13 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 import PatroniWAL
-import PatroniWALRecovery
 import TestSupport
 import Testing
 
 @testable import PatroniConfiguration
+@testable import PatroniMajorUpgrade
 @testable import PatroniPostgres
+@testable import PatroniWALRecovery
 
 @Suite("Files of the agent") struct StoredFileTests {
     private let directory: ScratchDirectory

@@ -10,6 +10,7 @@ import Testing
 
 @testable import PatroniAgent
 @testable import PatroniClusterModel
+@testable import PatroniPorts
 @testable import PatroniPostgres
 
 /// A database of its own for one test.

@@ -9,6 +9,7 @@ import Testing
 @testable import PatroniClusterModel
 @testable import PatroniPostgres
 @testable import PatroniWAL
+@testable import PatroniWALRecovery
 
 @Suite(.fewAtATime) struct LostChangesTests {
     /// Each list of changes must be replayed exactly.

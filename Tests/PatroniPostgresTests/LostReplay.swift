@@ -4,11 +4,11 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
-import PatroniWALRecovery
 import TestSupport
 import Testing
 
 @testable import PatroniPostgres
+@testable import PatroniWALRecovery
 
 struct LostReplay {
     let new: TestMember

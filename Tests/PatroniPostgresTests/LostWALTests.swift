@@ -4,7 +4,6 @@ import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
-import PatroniWALRecovery
 import TestSupport
 import Testing
 
@@ -12,6 +11,7 @@ import Testing
 @testable import PatroniPostgres
 @testable import PatroniSupport
 @testable import PatroniWAL
+@testable import PatroniWALRecovery
 
 @Suite(.fewAtATime) struct LostWALTests {
     /// What the server has committed since `fork`, with the names of its own catalogue.

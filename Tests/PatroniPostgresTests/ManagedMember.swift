@@ -6,8 +6,10 @@ import PatroniClusterModel
 import PatroniConfiguration
 import Synchronization
 
+@testable import PatroniMajorUpgrade
 @testable import PatroniPostgres
 @testable import PatroniSupport
+@testable import PatroniWALRecovery
 
 /// Collects warnings and errors.
 final class RecordedWarnings: Sendable {

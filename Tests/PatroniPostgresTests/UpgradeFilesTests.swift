@@ -7,6 +7,7 @@ import PatroniPlatform
 import SystemPackage
 import Testing
 
+@testable import PatroniMajorUpgrade
 @testable import PatroniPostgres
 @testable import PatroniSupport
 

@@ -5,6 +5,7 @@ import PatroniPlatform
 import SystemPackage
 import Testing
 
+@testable import PatroniMajorUpgrade
 @testable import PatroniPostgres
 
 @Suite struct UpgradeTextTests {

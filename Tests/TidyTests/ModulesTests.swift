@@ -9,13 +9,13 @@ import Testing
         ["PatroniSupport"],
         ["PatroniClusterModel"],
         ["PatroniHA", "PatroniPlatform", "PatroniWAL"],
-        ["PatroniDiagnostics", "PatroniWALRecovery"],
+        ["PatroniDiagnostics"],
         ["PatroniConfiguration"],
         ["PatroniPorts"],
         // The loop and the simulator know nothing of HTTP and of libpq.
         ["PatroniLoop", "PatroniDCSCore", "PatroniPostgres"],
-        ["PatroniHTTP", "PatroniSimulation"],
-        ["PatroniDCS", "PatroniAPI", "PatroniMembers"],
+        ["PatroniHTTP", "PatroniSimulation", "PatroniWALRecovery"],
+        ["PatroniDCS", "PatroniAPI", "PatroniMembers", "PatroniMajorUpgrade"],
         ["PatroniAgent", "PatroniControl", "PatroniHelpers", "PatroniProvisioning"],
         ["patroni", "patronictl", "patroni_simulator"],
     ]

@@ -1,6 +1,8 @@
 // Connects the PostgreSQL components with lost-WAL recovery and major upgrades.
 
+import PatroniMajorUpgrade
 import PatroniPostgres
+import PatroniWALRecovery
 
 enum DatabaseFactory {
     @PostgresActor

@@ -5,16 +5,22 @@
 import Glibc
 import PatroniPlatform
 
-struct OutsideFolder: Sendable, Hashable {
-    enum Kind: String, Sendable, Hashable { case tablespace, wal }
+package struct OutsideFolder: Sendable, Hashable {
+    package enum Kind: String, Sendable, Hashable { case tablespace, wal }
 
-    var kind: Kind
-    var path: String
+    package var kind: Kind
+    package var path: String
     /// The link in the data directory that leads there; nil: a copy broke before it had made the link.
-    var link: String?
+    package var link: String?
+
+    package init(kind: Kind, path: String, link: String? = nil) {
+        self.kind = kind
+        self.path = path
+        self.link = link
+    }
 
     /// The outside folders of a data directory, by its links and by the record of a copy into it.
-    static func all(of data: String) throws(FileError) -> [OutsideFolder] {
+    package static func all(of data: String) throws(FileError) -> [OutsideFolder] {
         let linked = try linked(from: data)
         let known = Set(linked.map(\.path))
         return linked + (CopyRecord.read(data)?.folders.filter { !known.contains($0.path) } ?? [])
@@ -35,7 +41,7 @@ struct OutsideFolder: Sendable, Hashable {
     }
 
     /// Does a cluster of this major version put such a file there? With an unknown version any cluster's would do.
-    func isOurs(_ name: String, version: Int?) -> Bool {
+    package func isOurs(_ name: String, version: Int?) -> Bool {
         switch kind {
         case .tablespace: return name.hasPrefix(version.map { "PG_\($0)_" } ?? "PG_")
         case .wal:
@@ -47,7 +53,7 @@ struct OutsideFolder: Sendable, Hashable {
     }
 
     /// Removes this cluster's files from the folder. Returns why something was left; nil: nothing was.
-    func empty(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) -> String? {
+    package func empty(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) -> String? {
         guard try FileReading.kind(path) == .directory else { return nil }
         let names = try FileReading.names(in: path)
         let ours = names.filter { isOurs($0, version: cluster.version) }
@@ -87,18 +93,18 @@ struct OutsideFolder: Sendable, Hashable {
 }
 
 /// A data directory as its files describe it.
-struct ClusterOnDisk: Sendable, Hashable {
+package struct ClusterOnDisk: Sendable, Hashable {
     var data: String
     /// The major version; nil when the directory doesn't tell it.
     var version: Int?
 
-    init(_ data: String, version: Int? = nil) {
+    package init(_ data: String, version: Int? = nil) {
         self.data = data
         self.version = DataDirectoryVersion.read(data) ?? version
     }
 
     /// The other clusters on this machine, as far as they can be seen: those of running servers, and the neighbours of `data`.
-    static func others(than data: String) -> [ClusterOnDisk] {
+    package static func others(than data: String) -> [ClusterOnDisk] {
         let parent = DurableFile.directory(of: FileReading.realPath(data) ?? data)
         let neighbours = ((try? FileReading.names(in: parent)) ?? []).map { "\(parent)/\($0)" }
         // Every process of a server works in its data directory.

@@ -45,7 +45,7 @@ extension ReplicaCreation {
     }
 
     /// Where the source's tablespaces will be on this machine; empty when the source can't be asked.
-    func tablespaces(of source: ServerAddress, _ arguments: [String]) async -> [String] {
+    package func tablespaces(of source: ServerAddress, _ arguments: [String]) async -> [String] {
         let query = "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace"
         let deadline = time.now + .seconds(5)
         for user in [server.rewindUser, server.settings.replication] {
@@ -58,7 +58,7 @@ extension ReplicaCreation {
     }
 
     /// As `--tablespace-mapping=OLD=NEW` says; an equals sign within a name has a backslash before it.
-    static func place(of location: String, _ arguments: [String]) -> String {
+    package static func place(of location: String, _ arguments: [String]) -> String {
         for argument in arguments where argument.hasPrefix("--tablespace-mapping=") {
             var names = [""]
             var rest = argument.dropFirst("--tablespace-mapping=".count)

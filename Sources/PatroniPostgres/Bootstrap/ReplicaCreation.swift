@@ -27,7 +27,7 @@ enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-struct ReplicaCreation: Sendable {
+package struct ReplicaCreation: Sendable {
     let server: LocalServer
     let programs: PostgresPrograms
     /// The methods, in the order in which they are tried (HA-066, HA-067).
@@ -36,7 +36,7 @@ struct ReplicaCreation: Sendable {
     let logger: Logger
 
     /// In a standby cluster the methods that `standby_cluster` names take precedence.
-    init(
+    package init(
         _ server: LocalServer, _ programs: PostgresPrograms, in standbyCluster: RemoteSource? = nil, logger: Logger,
         time: any TimeSource = SystemTime()
     ) {
@@ -138,7 +138,7 @@ struct ReplicaCreation: Sendable {
         return failure
     }
 
-    func baseBackupArguments(_ connection: String) -> [String] {
+    package func baseBackupArguments(_ connection: String) -> [String] {
         let configured = server.settings.methods["basebackup"].flatMap(ToolOption.read) ?? []
         let options = ToolOptions(configured, forbidden: ToolOptions.baseBackup(version: server.version))
         for name in options.forbidden { logger.error("\(name) option for basebackup is not allowed") }

@@ -2,11 +2,11 @@
 
 import PatroniSupport
 
-enum SQLQuoting {
+package enum SQLQuoting {
     static func identifier(_ name: String) -> String { name.doubleQuoted }
 
     /// With quotes only where the name needs them, behind a schema.
-    static func name(_ name: String) -> String {
+    package static func name(_ name: String) -> String {
         let isPlain = name.utf8.allSatisfy { byte in
             switch byte {
             case 0x61...0x7A, 0x30...0x39, 0x5F: true
@@ -16,7 +16,7 @@ enum SQLQuoting {
         return isPlain && name.first?.isNumber == false ? name : identifier(name)
     }
 
-    static func literal(_ text: String) -> String {
+    package static func literal(_ text: String) -> String {
         let quoted = "'" + text.escaping(["'": "''", "\\": "\\\\"]) + "'"
         return text.unicodeScalars.contains("\\") ? "E" + quoted : quoted
     }

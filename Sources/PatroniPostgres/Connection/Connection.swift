@@ -48,7 +48,7 @@ package actor SQLConnection {
 
     /// Runs one statement on a connection of its own, which is closed afterwards.
     @discardableResult
-    static func ask(
+    package static func ask(
         _ server: ConnectionString, _ sql: String, _ parameters: [String?] = [], by deadline: Moment,
         time: any TimeSource
     ) async throws(SQLError) -> [SQLRow] {

@@ -5,7 +5,7 @@ import PatroniConfiguration
 import PatroniSupport
 
 /// What a connection is for; shows in pg_stat_activity (HA-318).
-enum ConnectionPurpose: String, Sendable, Hashable {
+package enum ConnectionPurpose: String, Sendable, Hashable {
     case heartbeat = "Patroni heartbeat"
     case restAPI = "Patroni restapi"
     case patroni = "Patroni"
@@ -14,7 +14,7 @@ enum ConnectionPurpose: String, Sendable, Hashable {
 
 extension PostgresSettings {
     /// How the agent reaches its own server as the superuser (CFG-111, HA-318).
-    func localConnection(_ purpose: ConnectionPurpose, statementTimeout: Bool = true) -> ConnectionString {
+    package func localConnection(_ purpose: ConnectionPurpose, statementTimeout: Bool = true) -> ConnectionString {
         var connection = localAddress(usesUnixSocket: usesUnixSocket)
         add(superuser, to: &connection)
         connection["dbname"] = database
@@ -52,7 +52,7 @@ extension PostgresSettings {
     }
 
     /// A replication connection to another server; of several hosts to the primary among them.
-    func replicationConnection(to server: ServerAddress) -> ConnectionString {
+    package func replicationConnection(to server: ServerAddress) -> ConnectionString {
         var address = ConnectionString()
         address["host"] = server.host
         address["port"] = server.port

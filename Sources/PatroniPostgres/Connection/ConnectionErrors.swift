@@ -42,7 +42,7 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     static let wasClosed = SQLError.connectionLost("it is closed")
 
     /// The connection can't be used any more.
-    var isConnectionGone: Bool {
+    package var isConnectionGone: Bool {
         switch self {
         case .cannotConnect, .timedOut, .connectionLost: true
         case .server, .cancelled: false

@@ -5,17 +5,17 @@ import PatroniPlatform
 import PatroniSupport
 
 /// A server's answer to IDENTIFY_SYSTEM.
-struct SystemIdentity: Sendable, Hashable {
+package struct SystemIdentity: Sendable, Hashable {
     var systemIdentifier: SystemIdentifier
     /// Of a primary the timeline that it writes, of a standby the one that it replays.
-    var timeline: Timeline
+    package var timeline: Timeline
     var position: LSN
 }
 
 /// Asks over a replication connection that is closed again at once, so that it takes up no walsender for long.
-enum ReplicationCommands {
+package enum ReplicationCommands {
     /// IDENTIFY_SYSTEM; `parameters` come from ``PostgresSettings``'s replication connections.
-    static func identify(
+    package static func identify(
         _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> SystemIdentity {
         let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
@@ -23,7 +23,7 @@ enum ReplicationCommands {
     }
 
     /// IDENTIFY_SYSTEM on a replication connection that is open.
-    static func identify(
+    package static func identify(
         _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> SystemIdentity {
         let row = try await connection.execute("IDENTIFY_SYSTEM", by: deadline).first
@@ -34,7 +34,7 @@ enum ReplicationCommands {
     }
 
     /// The text of a timeline's history file, on a replication connection that is open.
-    static func timelineHistory(
+    package static func timelineHistory(
         _ timeline: Timeline, on connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> String {
         let row = try await connection.execute("TIMELINE_HISTORY \(timeline)", by: deadline).first

@@ -87,5 +87,5 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
 
 extension StringProtocol {
     /// Without white space at both ends.
-    var trimmed: String { String(drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)) }
+    package var trimmed: String { String(drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)) }
 }

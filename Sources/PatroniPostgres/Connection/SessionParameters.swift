@@ -4,7 +4,7 @@ import PatroniSupport
 
 /// Values for one session. They are applied with `SET` after connecting, because the valid names depend on the server
 /// version and because `SET LOCAL … TO DEFAULT` can then still reveal the configured values.
-struct SessionParameters: Sendable {
+package struct SessionParameters: Sendable {
     private var values: [(name: String, value: String)] = [
         // A standby rejects every query at the serializable level.
         ("default_transaction_isolation", "read committed"),
@@ -20,7 +20,7 @@ struct SessionParameters: Sendable {
     ///   - version: The server's `server_version_num`.
     ///   - encoding: The server's encoding, so that text is not converted.
     ///   - options: The connection's `options`. A `statement_timeout` in them is kept.
-    init(version: Int, encoding: String? = nil, options: String? = nil) {
+    package init(version: Int, encoding: String? = nil, options: String? = nil) {
         if options?.contains("statement_timeout") != true { values.append(("statement_timeout", "0")) }
         if let encoding { values.append(("client_encoding", encoding)) }
         if version >= 140_000 { values.append(("idle_session_timeout", "0")) }
@@ -34,7 +34,7 @@ struct SessionParameters: Sendable {
     var beginWithDefaults: String { "BEGIN;" + values.map { "SET LOCAL \($0.name) TO DEFAULT;" }.joined() }
 
     /// `PGOPTIONS` for PostgreSQL's client programs.
-    var options: String {
+    package var options: String {
         values.map { "-c \($0.name)=\($0.value.escaping([" ": "\\ ", "\\": "\\\\"]))" }.joined(separator: " ")
     }
 }

@@ -96,7 +96,7 @@ extension ConnectionString {
     }
 
     /// Without the password: for a command line, with the password in a passfile.
-    func withoutPassword() -> ConnectionString {
+    package func withoutPassword() -> ConnectionString {
         var copy = self
         copy["password"] = nil
         return copy

@@ -7,18 +7,18 @@ import PatroniPlatform
 /// This member's PostgreSQL as the configuration describes it. A plain value: make a new one after a reload.
 package struct LocalServer: Sendable, Equatable {
     var scope: String
-    var name: MemberName
-    var settings: PostgresSettings
+    package var name: MemberName
+    package var settings: PostgresSettings
     /// As in `server_version_num`; of a stopped server: the programs' version, or that of PG_VERSION when they differ.
-    var version: Int
+    package var version: Int
 
-    var files: ServerFiles { ServerFiles(settings) }
+    package var files: ServerFiles { ServerFiles(settings) }
 
     /// The user that may read what pg_rewind needs: the rewind user, or the superuser when there is none (HA-248).
-    var rewindUser: PostgresUser { settings.rewind ?? settings.superuser }
+    package var rewindUser: PostgresUser { settings.rewind ?? settings.superuser }
 
     /// A connection to the leader's server. The one that answers must be writable, even if names point elsewhere by now.
-    func connection(toLeader address: ServerAddress, as user: PostgresUser) -> ConnectionString {
+    package func connection(toLeader address: ServerAddress, as user: PostgresUser) -> ConnectionString {
         var connection = ConnectionString(to: address, as: user, database: settings.database)
         connection["target_session_attrs"] = "read-write"
         return connection
@@ -26,17 +26,17 @@ package struct LocalServer: Sendable, Equatable {
 }
 
 /// Where the files of one server are.
-struct ServerFiles: Sendable, Equatable {
-    var data: String
-    var configurationDirectory: String
+package struct ServerFiles: Sendable, Equatable {
+    package var data: String
+    package var configurationDirectory: String
     var configuration: String
-    var baseConfiguration: String
-    var hostBasedAuthentication: String
-    var identityMap: String
+    package var baseConfiguration: String
+    package var hostBasedAuthentication: String
+    package var identityMap: String
     var automaticConfiguration: String
     var standbySignal: String
     var recoverySignal: String
-    var wal: String
+    package var wal: String
     var archiveStatus: String
 
     init(_ settings: PostgresSettings) {

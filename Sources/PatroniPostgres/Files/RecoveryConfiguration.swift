@@ -5,7 +5,7 @@ import PatroniConfiguration
 import PatroniSupport
 
 /// The recovery settings of one server, complete.
-struct RecoverySettings: Sendable, Hashable {
+package struct RecoverySettings: Sendable, Hashable {
     enum Signal: Sendable, Hashable {
         /// `standby.signal`: replicate until promoted.
         case standby

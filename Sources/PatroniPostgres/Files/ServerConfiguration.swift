@@ -4,7 +4,7 @@ import PatroniConfiguration
 import PatroniPlatform
 
 /// What the server's files should say.
-struct WantedConfiguration: Sendable, Hashable {
+package struct WantedConfiguration: Sendable, Hashable {
     /// Which clients may connect.
     enum Access: Sendable, Hashable {
         /// What the configuration lists; files it doesn't mention are left alone.
@@ -22,6 +22,11 @@ struct WantedConfiguration: Sendable, Hashable {
     var enforcesHotStandbyFeedback = false
     /// The restored backup brings recovery settings of its own: signal files and postgresql.auto.conf stay (HA-060).
     var keepsExistingRecovery = false
+
+    package init(parameters: Parameters, recovery: RecoverySettings? = nil) {
+        self.parameters = parameters
+        self.recovery = recovery
+    }
 }
 
 /// What a write did.
@@ -39,20 +44,20 @@ struct ConfigurationChange: Sendable, Hashable {
 }
 
 /// The files of one server.
-struct ServerConfiguration: Sendable {
+package struct ServerConfiguration: Sendable {
     let server: LocalServer
     /// Settings that this PostgreSQL has beyond the rules we know, lower case: see ``KnownSettings``.
     let knownSettings: Set<String>
     private var files: ServerFiles { server.files }
     private var writer: ServerFileWriter { ServerFileWriter(files: files) }
 
-    init(_ server: LocalServer, knownSettings: Set<String> = []) {
+    package init(_ server: LocalServer, knownSettings: Set<String> = []) {
         self.server = server
         self.knownSettings = knownSettings
     }
 
     /// The text of postgresql.conf, with what had to be left out or put right (CFG-255, CFG-265).
-    func text(_ wanted: WantedConfiguration) -> (text: String, warnings: [String]) {
+    package func text(_ wanted: WantedConfiguration) -> (text: String, warnings: [String]) {
         var parameters = wanted.parameters.filter { !ParameterRules.isRecovery($0) }
         if wanted.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
         let include = server.settings.customConfigurationFile ?? DurableFile.name(of: files.baseConfiguration)
@@ -161,7 +166,7 @@ struct ServerConfiguration: Sendable {
     }
 
     /// Writes the passfile for a tool and returns the environment variables that give the tool its password.
-    func passfileEnvironment(for connection: ConnectionString) async -> [String: String] {
+    package func passfileEnvironment(for connection: ConnectionString) async -> [String: String] {
         guard let password = connection["password"] else { return [:] }
         let path = server.settings.passfile
         let written = await offPool { try? writer.write(path, Passfile.text(for: connection), mode: 0o600) }

@@ -10,7 +10,7 @@ enum ConfigurationFile: String, Sendable, Hashable, CaseIterable {
     case configuration, hostBasedAuthentication, identityMap, automaticConfiguration, signal, passfile
 }
 
-struct ServerFileWriter: Sendable {
+package struct ServerFileWriter: Sendable {
     var files: ServerFiles
 
     /// Writes `text` unless it stands there already. True when the file was written.
@@ -94,7 +94,7 @@ struct ServerFileWriter: Sendable {
     }()
 
     /// Larger than any configuration file ought to be.
-    static let limit = 16 << 20
+    package static let limit = 16 << 20
 
     /// Takes recovery settings out of postgresql.auto.conf, where they would override the agent's (CFG-261).
     func stripAutomaticConfiguration() throws(FileError) -> Bool {

@@ -3,7 +3,7 @@
 import PatroniConfiguration
 import PatroniHA
 
-enum ServerParameters {
+package enum ServerParameters {
     /// The settings that go on the postmaster's command line, in Patroni's order (CFG-234 to CFG-248).
     static let onCommandLine = [
         "listen_addresses", "port", "cluster_name", "wal_level", "hot_standby", "max_connections", "max_wal_senders",
@@ -12,7 +12,8 @@ enum ServerParameters {
     ]
 
     /// Everything that `server` is to be told, before it is checked against the rules of its version.
-    static func wanted(_ server: LocalServer, synchronous: SynchronousStandbyNames = .configured) -> Parameters {
+    package static func wanted(_ server: LocalServer, synchronous: SynchronousStandbyNames = .configured) -> Parameters
+    {
         let settings = server.settings
         var result = Parameters(settings.parameters).merging(Parameters(settings.controlledParameters))
         result["cluster_name"] = server.scope
@@ -45,7 +46,7 @@ enum ServerParameters {
     }
 
     /// Recovery settings among the ordinary ones stand in for `recovery_conf` (CFG-254).
-    static func recoveryConfiguration(_ server: LocalServer) -> Parameters {
+    package static func recoveryConfiguration(_ server: LocalServer) -> Parameters {
         let misplaced = Parameters(server.settings.parameters).filter(ParameterRules.isRecovery)
         return misplaced.isEmpty ? Parameters(server.settings.recoveryConfiguration) : misplaced
     }
@@ -58,7 +59,7 @@ enum ServerParameters {
     }
 
     /// The same settings as names with values, for ``PostmasterLaunch``.
-    static func options(_ parameters: Parameters) -> [(name: String, value: String)] {
+    package static func options(_ parameters: Parameters) -> [(name: String, value: String)] {
         onCommandLine.compactMap { name in parameters[name].map { (name, $0) } }
     }
 

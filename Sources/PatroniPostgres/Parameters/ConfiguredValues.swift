@@ -13,7 +13,7 @@ enum WalArchive: Sendable, Hashable {
     case unknown
 }
 
-struct ConfiguredValues: Sendable {
+package struct ConfiguredValues: Sendable {
     let files: ServerFiles
     let programs: PostgresPrograms
 
@@ -40,7 +40,7 @@ struct ConfiguredValues: Sendable {
 
     /// All settings this PostgreSQL has, lower case, for ``ServerConfiguration``: the rules may not know a newer or a
     /// custom build's. Empty when it can't be found out.
-    static func known(_ programs: PostgresPrograms, by deadline: Moment) async -> Set<String> {
+    package static func known(_ programs: PostgresPrograms, by deadline: Moment) async -> Set<String> {
         let result = try? await programs.run(
             .postgres, ["--describe-config"], output: .captured(limit: 1 << 20), by: deadline)
         guard let result, result.isSuccess else { return [] }

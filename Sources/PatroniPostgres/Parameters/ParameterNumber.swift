@@ -39,9 +39,9 @@ struct BaseUnit: Sendable, Equatable {
 }
 
 /// Reading of numbers.
-enum ParameterNumber {
+package enum ParameterNumber {
     /// A whole number in the base unit; nil when the text is none.
-    static func integer(_ text: String, unit: String?) -> Int64? {
+    package static func integer(_ text: String, unit: String?) -> Int64? {
         real(text, unit: unit).flatMap { Int64(exactly: $0.rounded(.toNearestOrEven)) }
     }
 

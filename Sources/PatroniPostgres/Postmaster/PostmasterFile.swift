@@ -3,7 +3,7 @@
 import PatroniPlatform
 
 /// The lines of `postmaster.pid`.
-struct PostmasterFile: Sendable, Hashable {
+package struct PostmasterFile: Sendable, Hashable {
     enum Status: String, Sendable, Hashable {
         case starting, stopping
         /// Accepts connections.
@@ -17,7 +17,7 @@ struct PostmasterFile: Sendable, Hashable {
     /// Seconds since 1970.
     var startTime: Int64?
     var port: Int?
-    var socketDirectory: String?
+    package var socketDirectory: String?
     /// The first of `listen_addresses`; nil when it only listens on its socket.
     var listenAddress: String?
     /// Nil until the postmaster has got that far.
@@ -36,7 +36,7 @@ struct PostmasterFile: Sendable, Hashable {
     }
 
     /// Nil when there is none or it is unreadable. Blocking.
-    static func read(_ dataDirectory: String) -> PostmasterFile? { (try? find(dataDirectory)) ?? nil }
+    package static func read(_ dataDirectory: String) -> PostmasterFile? { (try? find(dataDirectory)) ?? nil }
 
     /// Nil when there is none, or nothing in it: a postmaster that has only begun. Blocking.
     static func find(_ dataDirectory: String) throws(FileError) -> PostmasterFile? {

@@ -42,7 +42,7 @@ extension Postmaster {
 }
 
 /// Which process has the pid now that a postmaster has left in its file.
-enum PidOwner: Sendable, Hashable {
+package enum PidOwner: Sendable, Hashable {
     case postmaster(Int32)
     /// None, or a dead one that has not been reaped yet.
     case nobody
@@ -86,7 +86,7 @@ enum PidOwner: Sendable, Hashable {
 
 extension PostmasterFile {
     /// Blocking.
-    func owner(in dataDirectory: String, programName: String) -> PidOwner {
+    package func owner(in dataDirectory: String, programName: String) -> PidOwner {
         let number = abs(pid)
         if number == Machine.processID || number == Machine.parentProcessID { return .stranger(isElsewhere: true) }
         guard let entry = ProcessTable.entry(number) else {

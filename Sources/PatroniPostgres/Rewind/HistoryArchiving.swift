@@ -6,13 +6,13 @@ import PatroniPlatform
 import PatroniSupport
 
 /// What `archive_status` says of a timeline's history.
-enum HistoryMark: String, Sendable {
+package enum HistoryMark: String, Sendable {
     /// The archiver is to take the history.
     case ready
     /// The archiver has taken the history, or need not.
     case done
 
-    func path(_ timeline: Timeline, in status: String) -> String {
+    package func path(_ timeline: Timeline, in status: String) -> String {
         HistoryFile.path(of: timeline, in: status) + "." + rawValue
     }
 

@@ -4,21 +4,21 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 
-enum HistoryFile {
+package enum HistoryFile {
     /// Where one timeline's file lies.
-    static func path(of timeline: Timeline, in wal: String) -> String {
+    package static func path(of timeline: Timeline, in wal: String) -> String {
         wal + "/" + timeline.rawValue.inFileName + ".history"
     }
 
     /// The timelines before this one, and the path of the file that says so; nil when there is no file. Blocking.
-    static func read(_ timeline: Timeline, in wal: String) -> (history: TimelineHistory, path: String)? {
+    package static func read(_ timeline: Timeline, in wal: String) -> (history: TimelineHistory, path: String)? {
         let path = path(of: timeline, in: wal)
         guard let text = try? FileReading.text(path) else { return nil }
         return (TimelineHistory(historyFile: text), path)
     }
 
     /// The newest timeline that the files tell of: a server that starts follows it. Blocking.
-    static func newest(in wal: String) -> (timeline: Timeline, history: TimelineHistory)? {
+    package static func newest(in wal: String) -> (timeline: Timeline, history: TimelineHistory)? {
         for timeline in timelines(in: wal).sorted(by: >) {
             guard let found = read(timeline, in: wal) else { return nil }
             if !SkippedTimelines.isOurs(found.history) { return (timeline, found.history) }
@@ -26,7 +26,7 @@ enum HistoryFile {
         return nil
     }
 
-    static func timelines(in wal: String) -> [Timeline] {
+    package static func timelines(in wal: String) -> [Timeline] {
         ((try? FileReading.names(in: wal)) ?? []).compactMap { name in
             name.hasSuffix(".history") ? UInt32(name.prefix(8), radix: 16).map { Timeline($0) } : nil
         }
@@ -49,5 +49,5 @@ enum HistoryFile {
 
 extension BinaryInteger {
     /// A number as it stands in the names of WAL files: `0000000A`.
-    var inFileName: String { padded(8, radix: 16, uppercase: true) }
+    package var inFileName: String { padded(8, radix: 16, uppercase: true) }
 }

@@ -7,11 +7,18 @@ import PatroniHA
 import PatroniPlatform
 import PatroniSupport
 
-struct Rewind: Sendable {
+package struct Rewind: Sendable {
     let server: LocalServer
     let programs: PostgresPrograms
     let logger: Logger
     var time: any TimeSource = SystemTime()
+
+    package init(server: LocalServer, programs: PostgresPrograms, logger: Logger, time: any TimeSource = SystemTime()) {
+        self.server = server
+        self.programs = programs
+        self.logger = logger
+        self.time = time
+    }
 
     private var values: ConfiguredValues { ConfiguredValues(files: server.files, programs: programs) }
     private var archiving: WalArchiving {
@@ -134,7 +141,7 @@ struct Rewind: Sendable {
     }
 
     /// The connection to the source.
-    func source(_ leader: ServerAddress) -> ConnectionString {
+    package func source(_ leader: ServerAddress) -> ConnectionString {
         server.connection(toLeader: leader, as: server.rewindUser)
     }
 

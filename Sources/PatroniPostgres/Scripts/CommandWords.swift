@@ -57,9 +57,9 @@ package struct CommandWords: Sendable, Hashable {
 }
 
 /// The placeholders of archive_command and restore_command.
-enum ArchiveCommand {
+package enum ArchiveCommand {
     /// `%p` is the file's path, `%f` its name, `%r` the oldest file that is needed, `%%` a percent sign.
-    static func text(_ template: String, path: String, file: String) -> String {
+    package static func text(_ template: String, path: String, file: String) -> String {
         var out = ""
         var rest = Substring(template)
         while let character = rest.popFirst() {

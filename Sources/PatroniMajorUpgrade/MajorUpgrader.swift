@@ -5,7 +5,9 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
+import PatroniWALRecovery
 import SystemPackage
 
 /// Owns the state between the steps of an upgrade. The old cluster is intact until ``activateUpgradedCluster()``.

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniClusterModel
 import PatroniPlatform
+import PatroniPostgres
 import SystemPackage
 
 /// The directory is often a mount point, so it cannot be renamed. It must also end up without a subdirectory of old files,

@@ -1,9 +1,9 @@
 // Names for the numbers by which WAL knows tables, from the catalogue of a running server.
 
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
-import PatroniWALRecovery
 
 /// What the catalogues say about files.
 struct TableNames: Sendable, Hashable {

@@ -2,9 +2,9 @@
 
 import PatroniClusterModel
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
-import PatroniWALRecovery
 
 struct TailReading: Sendable {
     let wal: WALFolder

@@ -1,5 +1,7 @@
 // What a new database cluster has to have in common with the old one, for pg_upgrade to accept both.
 
+import PatroniPostgres
+
 struct ClusterTraits: Sendable, Hashable {
     var encoding: String
     var collation: String

@@ -1,9 +1,9 @@
 // Reads the definitions that the decoder needs from the system catalogs of a running server.
 
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
-import PatroniWALRecovery
 
 /// The server is on the new timeline, so its catalogs might have changed since the fork. The `xmin` of each catalog row shows
 /// whether it has.

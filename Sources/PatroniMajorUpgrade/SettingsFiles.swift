@@ -1,6 +1,7 @@
 // The operator's PostgreSQL configuration files, found by following their include directives. Blocking.
 
 import PatroniPlatform
+import PatroniPostgres
 import SystemPackage
 
 /// Only the server can validate these files. A line that is misread here is left as it is, and the server rejects it.

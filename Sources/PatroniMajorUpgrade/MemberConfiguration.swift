@@ -3,6 +3,7 @@
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 

@@ -3,8 +3,8 @@
 import Glibc
 import PatroniClusterModel
 import PatroniPlatform
+import PatroniPostgres
 import PatroniWAL
-import PatroniWALRecovery
 
 enum TailDecoder {
     /// Blocks. Every failure becomes a gap, and the last event is always `end`.

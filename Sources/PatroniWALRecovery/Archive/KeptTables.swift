@@ -2,7 +2,6 @@
 
 import PatroniPlatform
 import PatroniSupport
-import PatroniWALRecovery
 
 /// Earlier versions write and read only `tables.json`. It does not show that a definition is the one at the fork, so its tables
 /// are used only for comments. All methods block.

@@ -4,6 +4,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import SystemPackage
 
 /// Every directory is a sibling of the data directory. That keeps them on its file system, and a relative path that leads out of

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import PatroniPostgres
 import SystemPackage
 
 /// pg_basebackup requires empty directories, so it writes into a subdirectory of each. The files of two major versions have

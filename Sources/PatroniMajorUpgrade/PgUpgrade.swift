@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 

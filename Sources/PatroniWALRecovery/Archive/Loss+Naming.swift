@@ -1,8 +1,8 @@
 // Puts together what the WAL counts and what the catalogues call it.
 
 import PatroniClusterModel
+import PatroniPostgres
 import PatroniWAL
-import PatroniWALRecovery
 
 extension Loss {
     init(_ found: CommittedRows, _ names: TableNames) {

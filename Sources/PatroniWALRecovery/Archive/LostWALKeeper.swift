@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
 
 @PostgresActor

@@ -4,13 +4,13 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniWAL
 
-struct WALFolder: WALSource, Sendable {
-    let path: String
-    let header: WALFileHeader
+package struct WALFolder: WALSource, Sendable {
+    package let path: String
+    package let header: WALFileHeader
     /// The server's timeline and those before it, the newest first: a newer one's file begins with a copy of the older one's.
     private let timelines: [Timeline]
 
-    init(_ path: String, timelines: [Timeline]) throws(WALProblem) {
+    package init(_ path: String, timelines: [Timeline]) throws(WALProblem) {
         self.path = path
         self.timelines = timelines
         var problem = WALProblem.noWAL
@@ -28,13 +28,13 @@ struct WALFolder: WALSource, Sendable {
         throw problem
     }
 
-    var segmentSize: UInt64 { header.segmentSize }
+    package var segmentSize: UInt64 { header.segmentSize }
 
-    func segment(of position: LSN) -> UInt64 { position.rawValue / segmentSize }
-    func start(of segment: UInt64) -> LSN { LSN(segment * segmentSize) }
+    package func segment(of position: LSN) -> UInt64 { position.rawValue / segmentSize }
+    package func start(of segment: UInt64) -> LSN { LSN(segment * segmentSize) }
 
     /// The name of the file that holds the segment; nil: it is gone.
-    func file(of segment: UInt64) -> String? {
+    package func file(of segment: UInt64) -> String? {
         let piece = WALPiece(start: start(of: segment), count: 0)
         return timelines.lazy.map { piece.file($0, segment: segmentSize) }.first { FileReading.exists("\(path)/\($0)") }
     }
@@ -47,7 +47,7 @@ struct WALFolder: WALSource, Sendable {
 
     /// The end of the last valid record at or after `position`, even if damage or a missing file lies before that record.
     /// Nil if there is none. `position`: where a record begins.
-    func endOfLastRecord(from position: LSN) -> LSN? {
+    package func endOfLastRecord(from position: LSN) -> LSN? {
         let first = segment(of: position)
         let later = ((try? FileReading.names(in: path)) ?? []).compactMap(segment(named:)).filter { $0 > first }
         for segment in Set(later).sorted(by: >).filter(isInUse) + [first] {
@@ -70,7 +70,7 @@ struct WALFolder: WALSource, Sendable {
         return low < perName && high < .max ? UInt64(high) * perName + UInt64(low) : nil
     }
 
-    func bytes(from position: LSN, count: Int) -> [UInt8] {
+    package func bytes(from position: LSN, count: Int) -> [UInt8] {
         guard let file = file(of: segment(of: position)) else { return [] }
         let offset = Int(position.rawValue % segmentSize)
         return

@@ -4,24 +4,31 @@ import Logging
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
-import PatroniWALRecovery
 
 /// Nothing here keeps a member from coming back: what can't be read or kept is said, and that is all.
-struct TailKeeper: Sendable {
+package struct TailKeeper: Sendable {
     let server: LocalServer
     let logger: Logger
     let time: any TimeSource
     /// How long the WAL may be read; the copy takes as long as it takes.
     var patience: Duration = .seconds(60)
 
+    package init(server: LocalServer, logger: Logger, time: any TimeSource, patience: Duration = .seconds(60)) {
+        self.server = server
+        self.logger = logger
+        self.time = time
+        self.patience = patience
+    }
+
     private var kept: KeptTails {
         KeptTails(data: server.files.data, wal: server.files.wal, directory: server.settings.lostWAL.directory)
     }
 
     /// `names`: a server whose catalogue is that of the cluster. The server here must be stopped.
-    func keep(_ fork: Fork, names: ConnectionString) async -> LostTail {
+    package func keep(_ fork: Fork, names: ConnectionString) async -> LostTail {
         var tail = LostTail(member: server.name, at: time.wallTime, timeline: fork.timeline, fork: fork.position)
         tail.systemIdentifier = fork.systemIdentifier
         tail.timelines = fork.own

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 

@@ -5,7 +5,9 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import PatroniPostgres
 import PatroniSupport
+import PatroniWALRecovery
 import SystemPackage
 
 struct ReplicaUpgrade: Sendable {

@@ -5,18 +5,26 @@ import PatroniHA
 import PatroniPlatform
 import PatroniSupport
 
-struct Fork: Sendable, Hashable {
+package struct Fork: Sendable, Hashable {
     /// The last timeline that both have in common.
-    var timeline: Timeline
-    var position: LSN
+    package var timeline: Timeline
+    package var position: LSN
     /// This server's timelines, the newest first.
-    var own: [Timeline]
-    var systemIdentifier: SystemIdentifier
+    package var own: [Timeline]
+    package var systemIdentifier: SystemIdentifier
     /// How far this server's WAL reaches at least, by its control data.
-    var reached: LSN
+    package var reached: LSN
+
+    package init(timeline: Timeline, position: LSN, own: [Timeline], systemIdentifier: SystemIdentifier, reached: LSN) {
+        self.timeline = timeline
+        self.position = position
+        self.own = own
+        self.systemIdentifier = systemIdentifier
+        self.reached = reached
+    }
 }
 
-enum ForkAnswer: Sendable, Hashable {
+package enum ForkAnswer: Sendable, Hashable {
     /// All that this server has, the leader has, too, or will send.
     case none
     case at(Fork)
@@ -25,7 +33,7 @@ enum ForkAnswer: Sendable, Hashable {
 
 extension Rewind {
     /// The server must be stopped.
-    func fork(from leader: ServerAddress, by deadline: Moment) async -> ForkAnswer {
+    package func fork(from leader: ServerAddress, by deadline: Moment) async -> ForkAnswer {
         let control: ControlData
         do throws(ControlDataError) { control = try await reader.read(by: deadline) } catch {
             return .unknown("\(error)")
