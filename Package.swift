@@ -63,7 +63,8 @@ let package = Package(
         module(
             "PatroniControl",
             [
-                "PatroniMembers", "PatroniDCS", "PatroniPorts", "PatroniConfiguration", "PatroniWALRecovery",
+                "PatroniMembers", "PatroniDCS", "PatroniPorts", "PatroniConfiguration", "PatroniPostgres",
+                "PatroniWALRecovery",
                 argumentParser, logging,
             ]),
         module("PatroniHelpers", ["PatroniHTTP", "PatroniPostgres", "PatroniConfiguration", argumentParser, logging]),

@@ -3,6 +3,7 @@
 import Testing
 
 @testable import PatroniControl
+@testable import PatroniPostgres
 
 @Suite struct EscapedOutputTests {
     @Test func `a table cell cannot control the terminal`() {
@@ -15,6 +16,6 @@ import Testing
     }
 
     @Test func `a quote before a combining mark is escaped in a connection string`() {
-        #expect(LoadedLibpq.conninfo([("user", "a'\u{301} host=x")]) == "user='a\\'\u{301} host=x'")
+        #expect(ConnectionString(["user": "a'\u{301} host=x"]).text == "user=a\\'\u{301}\\ host=x")
     }
 }

@@ -7,8 +7,6 @@ enum Allowed {
             "Sources/PatroniSimulation/Engine/World.swift":
                 "one thread runs all of a history's tasks; nobody else sees it",
             "Sources/PatroniPlatform/Fencer.swift": "memory that two processes share, changed by single atomic writes",
-            "Sources/PatroniControl/Querying/LoadedLibpq.swift":
-                "functions of libpq, typed as its header declares them",
         ],
         "clock": [
             "Sources/PatroniHTTP/Client/HostCache.swift": "NIO's timers take deadlines on NIO's clock",

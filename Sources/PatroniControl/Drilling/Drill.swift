@@ -28,7 +28,7 @@ struct Drill {
             _ = try await writer.ask("DROP TABLE \(table)", within: .seconds(60))
             return try result.get()
         }
-        let rows = try await writer.ask("SELECT row FROM \(table)", within: .seconds(60)).rows
+        let rows = try await writer.ask("SELECT row FROM \(table)", within: .seconds(60)).jsonRows
         let kept = Set(rows.compactMap { $0.first?.int })
         let all = writer.acknowledged
         report.acknowledged = all.count

@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 
 enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
@@ -83,16 +84,17 @@ struct DrillCommand: ControlCommand {
         return (live.forecast(kind.event(leader)), live)
     }
 
-    private func target(_ cluster: Cluster, _ login: [(name: String, value: String)]) -> String {
+    private func target(_ cluster: Cluster, _ login: ConnectionString) -> String {
         if let dsn { return dsn }
         let endpoints = cluster.members.compactMap(\.endpoint)
-        let place = [
-            (name: "host", value: endpoints.map(\.host).joined(separator: ",")),
-            ("port", endpoints.map { String($0.port) }.joined(separator: ",")),
-            ("target_session_attrs", "read-write"), ("connect_timeout", "2"), ("tcp_user_timeout", "2000"),
-            ("fallback_application_name", "Patroni drill"),
-        ]
-        return LoadedLibpq.conninfo(place + login)
+        var target = login
+        target["host"] = endpoints.map(\.host).joined(separator: ",")
+        target["port"] = endpoints.map { String($0.port) }.joined(separator: ",")
+        target["target_session_attrs"] = "read-write"
+        target["connect_timeout"] = "2"
+        target["tcp_user_timeout"] = "2000"
+        target["fallback_application_name"] = "Patroni drill"
+        return target.text
     }
 
     private func keep(_ result: DrillReport, in path: String) async throws(ControlError) {

@@ -1,6 +1,7 @@
 // The client of a drill: writes row after row through the current primary, and knows which rows were acknowledged.
 
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 import Synchronization
 
@@ -35,50 +36,35 @@ final class DrillWriter: Sendable {
 
     /// Returns after ``end()``. The pauses between rows are short enough to measure with, and long enough to cause no load.
     func run() async {
-        await offPool { [self] in
-            var (connection, number) = (LoadedLibpq?.none, Int64(0))
-            while !state.withLock({ $0.isOver }) {
-                do throws(LoadedLibpq.Failure) {
-                    let open = if let connection { connection } else { try LoadedLibpq(conninfo: target) }
-                    connection = open
-                    number += 1
-                    _ = try open.run("INSERT INTO \(table) VALUES (\(number))")
-                    let row = Row(number: number, at: time.now)
-                    state.withLock { $0.acknowledged.append(row) }
-                    OwnThread.pause(.milliseconds(10))
-                } catch {
-                    state.withLock { $0.complaint = error.text }
-                    connection?.close()
-                    connection = nil
-                    OwnThread.pause(.milliseconds(30))
-                }
+        var (connection, number) = (SQLConnection?.none, Int64(0))
+        while !state.withLock({ $0.isOver }) {
+            do throws(SQLError) {
+                let open = if let connection { connection } else { try await SQLConnection.openClientSession(target) }
+                connection = open
+                number += 1
+                _ = try await open.executeClientScript("INSERT INTO \(table) VALUES (\(number))")
+                let row = Row(number: number, at: time.now)
+                state.withLock { $0.acknowledged.append(row) }
+                await time.sleep(until: time.now + .milliseconds(10))
+            } catch {
+                state.withLock { $0.complaint = error.singleLineMessage }
+                await connection.take()?.close()
+                await time.sleep(until: time.now + .milliseconds(30))
             }
-            connection?.close()
         }
+        await connection?.close()
     }
 
     /// A statement on a connection of its own, tried until it works.
-    func ask(_ statement: String, within limit: Duration) async throws(ControlError) -> LoadedLibpq.Result {
+    func ask(_ statement: String, within limit: Duration) async throws(ControlError) -> SQLResult {
         let end = time.now + limit
         while true {
-            do throws(LoadedLibpq.Failure) {
-                return try await offPool { [target] () throws(LoadedLibpq.Failure) in
-                    let connection = try LoadedLibpq(conninfo: target)
-                    defer { connection.close() }
-                    return try connection.run(statement)
-                }
+            do throws(SQLError) {
+                return try await SQLConnection.openClientSession(target).executeClientScript(statement)
             } catch {
-                if time.now >= end { throw .failed("the drill's own client: \(error.text)") }
+                if time.now >= end { throw .failed("the drill's own client: \(error.singleLineMessage)") }
             }
             await time.sleep(until: time.now + .milliseconds(200))
-        }
-    }
-}
-
-extension LoadedLibpq.Failure {
-    var text: String {
-        switch self {
-        case .noConnection(let text), .refused(_, let text): text.split(separator: "\n").joined(separator: " ")
         }
     }
 }

@@ -5,6 +5,7 @@ import Logging
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import PatroniPostgres
 import PatroniSupport
 
 struct QueryCommand: ControlCommand {
@@ -37,10 +38,11 @@ struct QueryCommand: ControlCommand {
     func execute(_ session: ControlSession) async throws(ControlError) {
         if role != nil, member != nil { throw .failed("--role and --member are mutually exclusive options") }
         let statements = try await statements()
-        var login = [(name: "fallback_application_name", value: "Patroni ctl"), ("connect_timeout", "5")]
+        var login = try await session.databaseLogin(username, dbname, asksPassword: password)
+        login["fallback_application_name"] = "Patroni ctl"
+        login["connect_timeout"] = "5"
         // Results are decoded as UTF-8.
-        login.append(("client_encoding", "UTF8"))
-        login += try await session.databaseLogin(username, dbname, asksPassword: password)
+        login["client_encoding"] = "UTF8"
         let view = try await session.cluster(try session.scope(clusterName), group.number)
         while true {
             let start = session.time.now
@@ -70,39 +72,38 @@ struct QueryCommand: ControlCommand {
 
     /// What there is to print: rows, or why there are none.
     private enum Answer: Sendable {
-        case rows(LoadedLibpq.Result)
+        case rows(SQLResult)
         case nothing(String)
     }
 
     /// The answer of the first candidate that accepts the login and has the wanted role, and the errors of those before it.
     private func ask(
-        _ view: ClusterView, _ statements: String, _ login: [(name: String, value: String)]
+        _ view: ClusterView, _ statements: String, _ login: ConnectionString
     ) async -> (Answer, complaints: [String]) {
         let role = role ?? .leader
         let members = view.members(member == nil ? role : .any).filter { member == nil || $0.name.text == member }
-        let (answer, complaints) = await offPool { [member] () -> (Answer?, [String]) in
-            var complaints: [String] = []
-            for endpoint in members.compactMap(\.endpoint) {
-                let place = [(name: "host", value: endpoint.host), ("port", String(endpoint.port))]
-                do throws(LoadedLibpq.Failure) {
-                    let connection = try LoadedLibpq(place + login)
-                    defer { connection.close() }
-                    let isStandby = try connection.prepareSession()
-                    if member == nil, !role.suits(isStandby: isStandby) { continue }
-                    return (.rows(try connection.run(statements)), complaints)
-                } catch {
-                    switch error {
-                    case .noConnection(let says): complaints.append("\(endpoint): \(says.dropLast(while: \.isNewline))")
-                    case .refused(let code, let says):
-                        let line = code.isEmpty ? error.text : code
-                        complaints.append(String(says.dropLast(while: \.isNewline)))
-                        return (.nothing("ERROR, SQLSTATE: \(line)"), complaints)
-                    }
+        var complaints: [String] = []
+        for endpoint in members.compactMap(\.endpoint) {
+            var target = login
+            target["host"] = endpoint.host
+            target["port"] = String(endpoint.port)
+            do throws(SQLError) {
+                // The connection is closed when it goes out of scope.
+                let connection = try await SQLConnection.openClientSession(target.text)
+                let isStandby = try await connection.prepareSession()
+                if member == nil, !role.suits(isStandby: isStandby) { continue }
+                return (.rows(try await connection.executeClientScript(statements)), complaints)
+            } catch {
+                let message = String(error.bareMessage.dropLast(while: \.isNewline))
+                guard case .cannotConnect = error else {
+                    return (
+                        .nothing("ERROR, SQLSTATE: \(error.sqlState ?? error.singleLineMessage)"),
+                        complaints + [message]
+                    )
                 }
+                complaints.append("\(endpoint): \(message)")
             }
-            return (nil, complaints)
         }
-        if let answer { return (answer, complaints) }
         let whom = member.map { "to member \($0) " } ?? self.role.map { "to role \($0.rawValue) " } ?? ""
         return (.nothing("No connection \(whom)is available"), complaints)
     }
@@ -111,7 +112,7 @@ struct QueryCommand: ControlCommand {
         let table: OutputTable
         var hasNames = true
         switch answer {
-        case .rows(let result): table = OutputTable(columns: result.columns, rows: result.rows)
+        case .rows(let result): table = OutputTable(columns: result.columns, rows: result.jsonRows)
         case .nothing(let reason):
             hasNames = false
             table = OutputTable(
@@ -138,14 +139,15 @@ extension RoleChoice {
     }
 }
 
-extension LoadedLibpq {
+extension SQLConnection {
     /// Returns whether the server is a standby. The user's statements keep the configured session parameters, except
     /// that a standby, which rejects serializable transactions, uses repeatable read.
-    fileprivate func prepareSession() throws(Failure) -> Bool {
-        let isSerializable = try run("SHOW default_transaction_isolation").rows.first == [.string("serializable")]
-        if isSerializable { _ = try run("SET default_transaction_isolation = 'repeatable read'") }
-        let isStandby = try run("SELECT pg_catalog.pg_is_in_recovery()").rows.first == [.bool(true)]
-        if isSerializable, !isStandby { _ = try run("RESET default_transaction_isolation") }
+    fileprivate nonisolated func prepareSession() async throws(SQLError) -> Bool {
+        let isolation = try await executeClientScript("SHOW default_transaction_isolation").rows.first?[0]
+        let isSerializable = isolation == "serializable"
+        if isSerializable { _ = try await executeClientScript("SET default_transaction_isolation = 'repeatable read'") }
+        let isStandby = try await executeClientScript("SELECT pg_catalog.pg_is_in_recovery()").rows.first?[0] == "t"
+        if isSerializable, !isStandby { _ = try await executeClientScript("RESET default_transaction_isolation") }
         return isStandby
     }
 }

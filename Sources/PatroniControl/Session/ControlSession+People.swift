@@ -1,6 +1,7 @@
 // What commands share for output and logins.
 
 import PatroniConfiguration
+import PatroniPostgres
 import PatroniSupport
 
 extension ControlSession {
@@ -20,13 +21,14 @@ extension ControlSession {
     /// The login as libpq's settings. libpq finds missing ones by itself.
     func databaseLogin(
         _ user: String?, _ database: String?, asksPassword: Bool
-    ) async throws(ControlError) -> [(name: String, value: String)] {
-        var login: [(name: String, value: String)] = []
-        if let user { login.append(("user", user)) }
-        if let database { login.append(("dbname", database)) }
+    ) async throws(ControlError) -> ConnectionString {
+        var login = ConnectionString()
+        login["user"] = user
+        login["dbname"] = database
         guard asksPassword else { return login }
         terminal.write("Password: ")
         guard let text = await terminal.readSecret() else { throw .aborted }
-        return login + [("password", text)]
+        login["password"] = text
+        return login
     }
 }

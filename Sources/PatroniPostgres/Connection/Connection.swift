@@ -1,5 +1,5 @@
-// One connection to PostgreSQL. libpq never waits here: every wait is a poll(2) with the caller's deadline, on a thread of
-// the connection's own, so that a stopped server holds up nothing else.
+// One connection to PostgreSQL. Except for opening a client session, every wait is a poll(2) with the caller's deadline,
+// on a thread of the connection's own, so that a stopped server holds up nothing else.
 
 import CLibpq
 import Glibc
@@ -29,10 +29,7 @@ package actor SQLConnection {
     package static func open(
         _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> SQLConnection {
-        guard let wakeUp = WakeUp() else {
-            throw .cannotConnect(.other, message: "no file descriptor left: \(Errno.last)")
-        }
-        let connection = SQLConnection(wakeUp, time)
+        let connection = try SQLConnection(time)
         // libpq looks names up before it begins, and waits for that as long as the resolver takes. A little later than its
         // own deadline the attempt is left alone on its thread; a connection that still comes about is closed.
         let result = await abandoning(by: deadline + .milliseconds(200), time: time) {
@@ -59,7 +56,10 @@ package actor SQLConnection {
         return rows
     }
 
-    private init(_ wakeUp: WakeUp, _ time: any TimeSource) {
+    private init(_ time: any TimeSource) throws(SQLError) {
+        guard let wakeUp = WakeUp() else {
+            throw .cannotConnect(.other, message: "no file descriptor left: \(Errno.last)")
+        }
         executor = ThreadExecutor()
         self.wakeUp = wakeUp
         self.time = time
@@ -181,14 +181,36 @@ package actor SQLConnection {
     }
 }
 
-/// A statement with a name, planned once in each connection.
-package struct PreparedStatement: Sendable, Hashable {
-    package var name: String
-    package var sql: String
+// MARK: client sessions
 
-    package init(_ name: String, _ sql: String) {
-        self.name = name
-        self.sql = sql
+extension SQLConnection {
+    /// Connects as psql does, for a user's own statements: the session keeps its configured parameters, notices go to
+    /// standard error, and the error has libpq's message unchanged. Only `connect_timeout` limits the wait.
+    ///
+    /// - Parameter connectionString: Keywords and values, or a URI.
+    package static func openClientSession(_ connectionString: String) async throws(SQLError) -> SQLConnection {
+        let connection = try SQLConnection(SystemTime())
+        try await connection.cancellable { connection throws(SQLError) in
+            connection.handle = try LibpqHandle.connect(connectionString)
+        }
+        return connection
+    }
+
+    /// Runs a script without a deadline, and returns the result of its last statement. The error has libpq's message
+    /// unchanged, including the severity and the position in the statement.
+    package nonisolated func executeClientScript(_ script: String) async throws(SQLError) -> SQLResult {
+        try await cancellable { connection throws(SQLError) in
+            guard let handle = connection.handle else { throw .wasClosed }
+            do throws(SQLError) {
+                guard PQsendQuery(handle.pg, script) == 1 else { throw .connectionLost(handle.message) }
+                try connection.flush(handle, script, .distantFuture)
+                return try connection.results(handle, script, .distantFuture)
+            } catch {
+                if error.isConnectionGone { connection.close() }
+                guard let state = error.sqlState else { throw .connectionLost(handle.verbatimMessage) }
+                throw .server(ServerComplaint(sqlState: state, message: handle.verbatimMessage))
+            }
+        }
     }
 }
 
@@ -251,7 +273,7 @@ extension SQLConnection {
         do throws(SQLError) {
             guard send(handle.pg) == 1 else { throw .connectionLost(handle.message) }
             try flush(handle, what, deadline)
-            return try results(handle, what, deadline)
+            return try results(handle, what, deadline).rows
         } catch {
             if error.isConnectionGone { self.handle = nil }
             throw error
@@ -270,8 +292,8 @@ extension SQLConnection {
         }
     }
 
-    private func results(_ handle: LibpqHandle, _ what: String, _ deadline: Moment) throws(SQLError) -> [SQLRow] {
-        var rows: [SQLRow] = []
+    private func results(_ handle: LibpqHandle, _ what: String, _ deadline: Moment) throws(SQLError) -> SQLResult {
+        var last = SQLResult()
         var failure: SQLError?
         var deadline = deadline
         var wasCancelled = false
@@ -294,8 +316,8 @@ extension SQLConnection {
             guard let result = PQgetResult(handle.pg) else { break }
             defer { PQclear(result) }
             switch PQresultStatus(result) {
-            case PGRES_TUPLES_OK, PGRES_SINGLE_TUPLE: rows = Self.rows(result)
-            case PGRES_COMMAND_OK, PGRES_EMPTY_QUERY: rows = []
+            case PGRES_TUPLES_OK, PGRES_SINGLE_TUPLE: last = SQLResult(copying: result)
+            case PGRES_COMMAND_OK, PGRES_EMPTY_QUERY: last = SQLResult()
             case PGRES_COPY_IN, PGRES_COPY_OUT, PGRES_COPY_BOTH:
                 throw .connectionLost("the statement began a COPY, which this connection can't do")
             default: failure = failure ?? handle.error(result)
@@ -304,7 +326,7 @@ extension SQLConnection {
         if wasCancelled { throw failure?.isConnectionGone == true ? .connectionLost(handle.message) : .cancelled }
         if let failure { throw failure }
         if PQstatus(handle.pg) == CONNECTION_BAD { throw .connectionLost(handle.message) }
-        return rows
+        return last
     }
 
     fileprivate func beginStream(_ command: String, _ patience: Duration, _ deadline: Moment) throws(SQLError) {
@@ -338,17 +360,6 @@ extension SQLConnection {
             case .timedOut: throw .timedOut(Self.shortened(command))
             case .cancelled: throw .cancelled
             }
-        }
-    }
-
-    private static func rows(_ result: OpaquePointer) -> [SQLRow] {
-        let columns = (0..<PQnfields(result)).map { PQfname(result, $0).map { String(cString: $0) } ?? "" }
-        return (0..<PQntuples(result)).map { row in
-            let values = (0..<PQnfields(result)).map { column -> String? in
-                if PQgetisnull(result, row, column) == 1 { return nil }
-                return PQgetvalue(result, row, column).map { String(cString: $0) }
-            }
-            return SQLRow(columns: columns, values: values)
         }
     }
 

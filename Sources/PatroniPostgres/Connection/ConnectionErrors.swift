@@ -35,8 +35,17 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    /// The message of libpq or of the server, without the prefix and the code that ``description`` adds.
+    package var bareMessage: String {
+        switch self {
+        case .cannotConnect(_, let message), .connectionLost(let message): message
+        case .server(let complaint): complaint.message
+        case .timedOut, .cancelled: description
+        }
+    }
+
     /// The five-character code, when the server gave one.
-    var sqlState: String? { if case .server(let complaint) = self { complaint.sqlState } else { nil } }
+    package var sqlState: String? { if case .server(let complaint) = self { complaint.sqlState } else { nil } }
 
     /// Nothing was sent, so the statement may be repeated on another connection.
     static let wasClosed = SQLError.connectionLost("it is closed")

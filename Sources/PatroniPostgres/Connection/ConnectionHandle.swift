@@ -28,6 +28,16 @@ final class LibpqHandle {
         return LibpqHandle(pg)
     }
 
+    /// Blocks until libpq has connected, or has tried every host for `connect_timeout`.
+    static func connect(_ connectionString: String) throws(SQLError) -> LibpqHandle {
+        guard let pg = PQconnectdb(connectionString) else { throw .cannotConnect(.other, message: "no memory left") }
+        let handle = LibpqHandle(pg)
+        guard PQstatus(pg) == CONNECTION_OK, PQsetnonblocking(pg, 1) == 0 else {
+            throw .cannotConnect(.other, message: handle.verbatimMessage)
+        }
+        return handle
+    }
+
     /// The keywords that this libpq knows: an older one refuses all others. Without those a connection still reaches the
     /// same server. Empty: libpq doesn't tell.
     private static let knownKeywords: Set<String> = {
@@ -51,10 +61,12 @@ final class LibpqHandle {
         return PQstatus(pg) == CONNECTION_OK
     }
 
+    /// The last error message as libpq formats it, with its line breaks.
+    var verbatimMessage: String { PQerrorMessage(pg).map { String(cString: $0) } ?? "" }
+
     /// The last message in one line.
     var message: String {
-        let text = PQerrorMessage(pg).map { String(cString: $0) } ?? ""
-        let lines = text.split(whereSeparator: \.isNewline).map(\.trimmed)
+        let lines = verbatimMessage.split(whereSeparator: \.isNewline).map(\.trimmed)
         return lines.isEmpty ? "no reason given" : lines.joined(separator: "; ")
     }
 

@@ -1,0 +1,12 @@
+// A statement that is executed often enough to be planned in advance.
+
+/// A statement with a name, planned once in each connection.
+package struct PreparedStatement: Sendable, Hashable {
+    package var name: String
+    package var sql: String
+
+    package init(_ name: String, _ sql: String) {
+        self.name = name
+        self.sql = sql
+    }
+}
