@@ -157,7 +157,18 @@ private func deadline(_ seconds: Double) -> Moment { SystemTime().now + .seconds
         #expect(Base64.decode(coded) == Array(plain.utf8))
     }
 
-    @Test(arguments: ["a", "ab=c", "Zm9\u{0}", "*"]) func garbageIsRefused(text: String) {
+    @Test(arguments: ["Zg", "Zg=", "Zg==="]) func `padding is optional`(text: String) {
+        #expect(Base64.decode(text) == Array("f".utf8))
+    }
+
+    @Test func `only the URL-safe decoder accepts the URL-safe alphabet`() {
+        #expect(Base64.decodeURLSafe("-_8") == [0xFB, 0xFF])
+        #expect(Base64.decodeURLSafe("+/8=") == [0xFB, 0xFF])
+        #expect(Base64.decode("-_8=") == nil)
+    }
+
+    @Test(arguments: ["a", "a===", "ab=c", "Zg==Zg==", "Zm9v\n", "Zm 9v", "Zm9\u{0}", "*"])
+    func garbageIsRefused(text: String) {
         #expect(Base64.decode(text) == nil)
     }
 }

@@ -136,9 +136,8 @@ extension KubernetesAccount {
     /// Reads a service account's token, a JWT whose subject is `system:serviceaccount:NAMESPACE:NAME`.
     init?(token: String) {
         let parts = token.split(separator: ".")
-        // A JWT uses the base64 alphabet for URLs.
         guard parts.count == 3,
-            let bytes = Base64.decode(String(parts[1].replacing("-", with: "+").replacing("_", with: "/"))),
+            let bytes = Base64.decodeURLSafe(parts[1]),
             let subject = (try? JSON.parse(bytes))?["sub"]?.string
         else { return nil }
         let words = subject.split(separator: ":")
