@@ -14,7 +14,7 @@ struct AccessControl: Sendable {
     private let includesMembers: Bool
     private let wantsCertificate: Bool
     /// The right value of the `Authorization` header behind `Basic `.
-    private let expected: [UInt8]?
+    private let expected: String?
     private let time: any TimeSource
 
     init(_ settings: RestAPISettings, time: any TimeSource) {
@@ -22,7 +22,7 @@ struct AccessControl: Sendable {
         hostNames = settings.allowlist.filter { IPNetwork($0) == nil && !$0.contains("/") }
         includesMembers = settings.allowlistIncludesMembers
         wantsCertificate = settings.tls.map { $0.verifyClient != .none } ?? false
-        expected = settings.credentials.map { Array(Base64.encode("\($0.username):\($0.password)").utf8) }
+        expected = settings.credentials.map { Base64.encode("\($0.username):\($0.password)") }
         self.time = time
         hasAllowlist = !settings.allowlist.isEmpty
     }
@@ -51,7 +51,7 @@ struct AccessControl: Sendable {
         if wantsCertificate, !request.hasClientCertificate { return .text(403, "client certificate required") }
         guard let expected else { return nil }
         guard let header = request.header("authorization") else { return unauthorized("no auth header received") }
-        guard header.hasPrefix("Basic "), Self.isEqual(Array(header.dropFirst(6).utf8), expected) else {
+        guard header.hasPrefix("Basic "), header.dropFirst(6).equalsInConstantTime(expected) else {
             return unauthorized("not authenticated")
         }
         return nil
@@ -59,15 +59,6 @@ struct AccessControl: Sendable {
 
     private func unauthorized(_ text: String) -> ServerResponse {
         .text(401, text, headers: [("WWW-Authenticate", "Basic realm=\"Patroni\"")])
-    }
-
-    /// Takes the same time however much of the secret is right (API-031).
-    private static func isEqual(_ given: [UInt8], _ expected: [UInt8]) -> Bool {
-        var difference = given.count ^ expected.count
-        for index in expected.indices {
-            difference |= Int(expected[index] ^ (index < given.count ? given[index] : 0))
-        }
-        return difference == 0
     }
 
     private func isAllowed(_ client: String, _ members: [Member]) async -> Bool {

@@ -104,16 +104,11 @@ final class JoinServer: RequestHandler {
         let presented = request.header("Authorization") ?? ""
         return limiter.withLock { limiter in
             guard limiter.allows(request.clientAddress, at: host.time.now) else { return 429 }
-            if accepted.contains(where: { Self.areSame("Bearer \($0)", presented) }) { return nil }
+            if accepted.contains(where: { presented.equalsInConstantTime("Bearer \($0)") }) { return nil }
             limiter.recordFailure(request.clientAddress, at: host.time.now)
             log.warning("rejected a request from \(request.clientAddress): no valid token")
             return 403
         }
-    }
-
-    /// Compares in constant time.
-    private static func areSame(_ one: String, _ other: String) -> Bool {
-        one.utf8.count == other.utf8.count && zip(one.utf8, other.utf8).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 
     private func tokens() async -> [JoinToken] { await offPool { [host] in TokenFile(host: host).valid.map(\.token) } }
