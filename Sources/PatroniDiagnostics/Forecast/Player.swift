@@ -14,7 +14,7 @@ struct Player {
     var server: ServerStatus
     var directory: DataDirectory
     var watchdogProblem: String?
-    var lease = Lease.none
+    var lease = LeaderLease()
     var job: JobUnderway?
     var jobEnds: Moment?
     var lastClusterWithLeader: Cluster?
@@ -25,8 +25,6 @@ struct Player {
     /// The leader that the member missed when it was last checked.
     var missed: MemberName?
     var seal: Seal?
-    /// What it has promised in failsafe mode.
-    var promise: FailsafePromise?
     /// Its promotion's terms, where they were settled together with the leader key.
     var terms: Promotion.Terms?
     /// From when on a commit gets through; nil: never, as no standby confirms it.
@@ -65,6 +63,12 @@ struct Player {
             RunningServer(
                 recovery: asPrimary ? .primary(position: position) : .standby(standby), timeline: timeline,
                 version: Self.version))
+    }
+
+    /// Records a renewal of the leader lock that was sent at `now` and granted for `validity`.
+    mutating func renewLease(for validity: Duration, at now: Moment, ttl: Duration) {
+        guard let request = lease.askForKey(at: now, me: name) else { return }
+        _ = lease.learn(.held(for: validity), of: request, ttl: ttl)
     }
 
     mutating func leaveUpstream() {

@@ -23,12 +23,12 @@ extension Rehearsal {
 
     private mutating func askFailsafe(_ circle: [MemberName], _ index: Int) -> Learned {
         let asker = players[index]
+        let request = asker.lease.question(at: now)
         let replies = circle.map { name in
             FailsafeReply(name: name, answer: agreement(of: name, to: asker))
         }
         let answers = FailsafeAnswers(replies)
-        players[index].lease = answers.prolonged(asker.lease, askedAt: now, answeredAt: now, settings)
-        return .failsafe(answers, players[index].lease)
+        return .failsafe(answers, players[index].lease.learn(answers, of: request, at: now, settings))
     }
 
     private mutating func agreement(of name: MemberName, to asker: Player) -> FailsafeReply.Answer {
@@ -39,16 +39,14 @@ extension Rehearsal {
         if let refusal = situation.failsafeRefusal(to: asker.name, isTakingTheKey: false) {
             return .refused(refusal.text)
         }
-        players[index].promise = FailsafePromise(leader: asker.name, until: now + settings.ttl)
+        players[index].lease.promise(FailsafePromise(leader: asker.name, until: now + settings.ttl))
         return .accepted(players[index].position, for: settings.ttl)
     }
 
     mutating func perform(_ action: Action, _ index: Int) -> Learned {
         let reachesStore = isStoreThere && players[index].isThere
         switch action {
-        case .renewLeaderKey, .acquireLeaderKey, .takeOver, .reclaimLeaderKey:
-            if !reachesStore { return .leaderKey(action, .unknown(Self.silence), players[index].lease) }
-            return leaderKey(action, index)
+        case .renewLeaderKey, .acquireLeaderKey, .takeOver, .reclaimLeaderKey: return leaderKey(action, index)
         case .begin(let job):
             begin(job, index)
             return .done(action)
@@ -72,18 +70,25 @@ extension Rehearsal {
 
     private mutating func leaderKey(_ action: Action, _ index: Int) -> Learned {
         let me = players[index].name
-        let isFree = store.isUnlocked && action == .acquireLeaderKey || action == .takeOver
-        guard isFree || store.leader?.name == me else {
-            players[index].lease = .none
-            return .leaderKey(action, .lostTo(store.leader?.name), .none)
+        guard let request = players[index].lease.askForKey(at: now, me: me) else {
+            return .leaderKey(action, .lostTo(players[index].lease.promisedLeader(at: now, me: me)), .none)
         }
+        let response = requestLeaderLock(action, index)
+        let outcome = players[index].lease.learn(response, of: request, ttl: settings.ttl)
+        return .leaderKey(action, outcome ?? .lostTo(nil), players[index].lease.claim)
+    }
+
+    /// Applies a request for the leader lock to the model of the DCS, and returns the response.
+    private mutating func requestLeaderLock(_ action: Action, _ index: Int) -> LeaderKeyAnswer {
+        guard isStoreThere, players[index].isThere else { return .unknown(Self.silence) }
+        let me = players[index].name
+        let isFree = store.isUnlocked && action == .acquireLeaderKey || action == .takeOver
+        guard isFree || store.leader?.name == me else { return .lostTo(store.leader?.name) }
         if action == .takeOver, list.key == .sync { takeSync(index) }
         if action != .renewLeaderKey { store.successors = .noSuccessors }
         store.leader = Leader(name: me)
         keyEnds = now + settings.ttl
-        players[index].lease = .held(until: keyEnds)
-        players[index].promise = nil
-        return .leaderKey(action, .held, players[index].lease)
+        return .held(for: settings.ttl)
     }
 
     /// `/sync` names the new leader and the standbys that have sealed.
@@ -97,7 +102,7 @@ extension Rehearsal {
     }
 
     private mutating func release(_ index: Int) {
-        players[index].lease = .none
+        players[index].lease.giveUp()
         if isStoreThere, players[index].isThere, store.leader?.name == players[index].name { free(after: pace.turn) }
     }
 
@@ -180,7 +185,7 @@ extension Rehearsal {
         }
         switch demotion {
         case .graceful, .immediate: release(index)
-        case .offline, .immediateWithoutKey, .toStandbyCluster: players[index].lease = .none
+        case .offline, .immediateWithoutKey, .toStandbyCluster: players[index].lease.giveUp()
         }
     }
 }

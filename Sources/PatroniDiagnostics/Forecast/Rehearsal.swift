@@ -64,7 +64,7 @@ struct Rehearsal {
         }
         keyEnds = beginning + settings.ttl
         for index in players.indices where players[index].name == live.leader {
-            players[index].lease = .held(until: keyEnds)
+            players[index].renewLease(for: settings.ttl, at: now, ttl: settings.ttl)
         }
         if let first { advance(first, isAhead) }
         for index in players.indices where players[index].isThere { turn(index) }
@@ -92,7 +92,7 @@ struct Rehearsal {
         for index in players.indices {
             players[index].nextTurn = now + settings.loopWait
             if players[index].name == live.leader {
-                players[index].lease = .held(until: now + left)
+                players[index].renewLease(for: left, at: now, ttl: settings.ttl)
             } else if isSealing, !unanswered.contains(players[index].name), let leader = live.leader {
                 players[index].silence.hear(
                     leader, on: list.stamp, at: pace == .quick ? now - Heartbeat.period : now, settings)
@@ -134,7 +134,7 @@ struct Rehearsal {
     private var nextEvent: Moment? {
         var moments = players.filter { $0.link != .dead }.flatMap { player in
             [player.nextTurn, player.jobEnds, player.commitsFrom.flatMap { $0 > now ? $0 : nil }]
-                + (player.lease == .none && player.missed == nil
+                + (player.lease.claim == .none && player.missed == nil
                     ? [player.silence.nextQuestion, player.silence.nextChange].filter { $0.map { $0 > now } ?? false }
                     : [])
         }
@@ -167,7 +167,7 @@ struct Rehearsal {
 
     /// Sealed failover: does this member still hear the leader?
     private mutating func listen(_ index: Int) {
-        guard let leader = players[index].silence.leader, players[index].lease == .none else { return }
+        guard let leader = players[index].silence.leader, players[index].lease.claim == .none else { return }
         let isHeard = players[index].isThere && self[leader]?.isThere == true
         if isHeard { return players[index].silence.hear(leader, on: list.stamp, at: now, settings) }
         if let due = players[index].silence.nextQuestion, now >= due {
@@ -189,10 +189,10 @@ struct Rehearsal {
             now: now, wallTime: wallTime + (now - beginning), me: player.name, tags: player.tags, settings: settings,
             store: seesStore ? .cluster(store) : .silent(Self.silence),
             lastClusterWithLeader: player.lastClusterWithLeader, directory: player.directory, server: player.server,
-            job: player.job, lease: player.lease, mayBootstrap: false)
+            job: player.job, lease: player.lease.claim, mayBootstrap: false)
         observation.watchdogProblem = player.watchdogProblem
         observation.failsafe = FailsafeView(
-            circle: failsafe.circle(of: player.name), promise: player.promise,
+            circle: failsafe.circle(of: player.name), promise: player.lease.promise,
             lastLeader: player.lastClusterWithLeader?.leader.map { .init(name: $0.name, at: beginning) })
         observation.sealing.missed = player.silence.missed(at: now)
         observation.sealing.isMissedByAll = player.silence.isMissedByAll(at: now)
