@@ -14,6 +14,8 @@ package struct ProcessEntry: Sendable, Hashable {
     package var session: Int32
     /// In clock ticks since boot; together with the pid unique until the next boot.
     package var startTicks: UInt64
+    /// The CPU time used so far, in user and kernel mode.
+    package var cpuTime: Duration
 
     /// A zombie does nothing any more, it only waits to be reaped: that is dead.
     package var isAlive: Bool { state != "Z" && state != "X" && state != "x" }
@@ -101,8 +103,11 @@ package enum ProcessTable {
         guard fields.count > 19, let state = fields[0].first, let parent: Int32 = number(fields[1]),
             let session: Int32 = number(fields[3]), let ticks: UInt64 = number(fields[19])
         else { return nil }
+        // The fields are utime and stime, in units of 10 ms.
+        let cpuTicks = fields[11...12].compactMap { number($0) as Int64? }.reduce(0, +)
         return ProcessEntry(
             pid: pid, name: String(decoding: stat[(open + 1)..<close], as: UTF8.self),
-            state: Character(Unicode.Scalar(state)), parent: parent, session: session, startTicks: ticks)
+            state: Character(Unicode.Scalar(state)), parent: parent, session: session, startTicks: ticks,
+            cpuTime: .milliseconds(cpuTicks * 10))
     }
 }

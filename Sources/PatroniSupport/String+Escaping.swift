@@ -32,10 +32,10 @@ extension Unicode.Scalar {
     }
 
     /// True for scalars that can end a line, control a terminal, or hide the text around them.
-    package var needsEscape: Bool {
+    package var isControlOrInvisible: Bool {
         switch value {
-        case 0..<0x20, 0x7F...0x9F, 0x61C, 0x200B, 0x200E, 0x200F, 0x2028...0x202E, 0x2060...0x2069, 0xFEFF: true
-        default: false
+        case 0x61C, 0x200B, 0x200E, 0x200F, 0x2028, 0x2029, 0x2060...0x2065, 0xFEFF: true
+        default: isTerminalControl
         }
     }
 }
@@ -43,9 +43,9 @@ extension Unicode.Scalar {
 extension String {
     /// The text for a comment or a message, on one line. The escapes cannot be reversed.
     package var escapedForDisplay: String {
-        guard unicodeScalars.contains(where: \.needsEscape) else { return self }
+        guard unicodeScalars.contains(where: \.isControlOrInvisible) else { return self }
         return unicodeScalars.reduce(into: "") { result, scalar in
-            if !scalar.needsEscape { return result.unicodeScalars.append(scalar) }
+            if !scalar.isControlOrInvisible { return result.unicodeScalars.append(scalar) }
             result += (scalar.isASCII ? "\\x" : "\\u") + scalar.value.padded(scalar.isASCII ? 2 : 4, radix: 16)
         }
     }

@@ -6,7 +6,7 @@ import PatroniSupport
 package enum ReplayText {
     /// Rewrites the quoted parts of a name that PostgreSQL has quoted as `U&"…"` if they contain control characters.
     package static func identifier(_ quoted: String) -> String {
-        guard quoted.unicodeScalars.contains(where: \.needsEscape) else { return quoted }
+        guard quoted.unicodeScalars.contains(where: \.isControlOrInvisible) else { return quoted }
         var result = ""
         var isInQuotes = false
         var previous: Unicode.Scalar?
@@ -16,7 +16,7 @@ package enum ReplayText {
                 if !isInQuotes, previous != "\"" { result += "U&" }
                 isInQuotes.toggle()
             }
-            if scalar == "\\" || scalar.needsEscape {
+            if scalar == "\\" || scalar.isControlOrInvisible {
                 result += "\\" + hexCode(scalar)
             } else {
                 result.unicodeScalars.append(scalar)

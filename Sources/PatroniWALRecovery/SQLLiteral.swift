@@ -80,7 +80,7 @@ struct SQLLiteral {
             case "\n": escape("n")
             case "\r": escape("r")
             case "\t": escape("t")
-            case _ where !scalar.needsEscape: text.unicodeScalars.append(scalar)
+            case _ where !scalar.isControlOrInvisible: text.unicodeScalars.append(scalar)
             case _ where scalar.isASCII: escape("x" + scalar.value.padded(2, radix: 16))
             default: escape("u" + scalar.value.padded(4, radix: 16))
             }

@@ -39,7 +39,7 @@ struct LostReplay {
             }
         }
         script += renderer.endTail() + renderer.finish(gaps: gaps)
-        #expect(!script.unicodeScalars.contains { $0 != "\n" && $0.needsEscape })
+        #expect(!script.unicodeScalars.contains { $0 != "\n" && $0.isControlOrInvisible })
     }
 
     /// Runs the script on the new primary. Returns psql's messages if it fails.

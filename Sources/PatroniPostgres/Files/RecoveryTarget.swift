@@ -15,7 +15,8 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
     /// Reads the text of configuration files, in which later lines take precedence. Nil if it sets no target.
     init?(configuration text: String) {
         for line in text.splitAtLineFeeds() {
-            guard let (name, value) = Self.setting(in: line) else { continue }
+            guard let setting = ConfigurationLine(line) else { continue }
+            let (name, value) = (setting.name, setting.value)
             let isTimeline = name == "recovery_target_timeline"
             guard isTimeline || Self.stopPoints.contains(name) else { continue }
             settings[name] = value.isEmpty || isTimeline && value == "latest" ? nil : value
@@ -34,17 +35,6 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
         }
         guard let target = RecoveryTarget(configuration: texts.joined(separator: "\n")) else { return nil }
         return target.hasStopPoint || !isStandby ? target : nil
-    }
-
-    /// The lower-case name and the value on a line of a configuration file, where the equals sign is optional.
-    static func setting(in line: Substring) -> (name: String, value: String)? {
-        let line = line.drop(while: \.isWhitespace)
-        let name = line.prefix { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "." }
-        if name.isEmpty { return nil }
-        let rest = line[name.endIndex...].drop { $0.isWhitespace || $0 == "=" }
-        let value =
-            rest.first == "'" ? rest.dropFirst().prefix { $0 != "'" } : rest.prefix { !$0.isWhitespace && $0 != "#" }
-        return (name.lowercased(), String(value))
     }
 
     /// False if only a timeline is set: recovery then runs to the end of the archive.

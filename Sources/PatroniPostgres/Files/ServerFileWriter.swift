@@ -102,7 +102,7 @@ package struct ServerFileWriter: Sendable {
         guard let text = try? FileReading.text(path, limit: Self.limit) else { return false }
         let lines = text.splitAtLineFeeds(omittingEmptyLines: false)
         let kept = lines.filter { line in
-            RecoveryTarget.setting(in: line).map { !ParameterRules.isRecovery($0.name) } ?? true
+            ConfigurationLine(line).map { !ParameterRules.isRecovery($0.name) } ?? true
         }
         if kept.count == lines.count { return false }
         return try write(path, kept.joined(separator: "\n"))

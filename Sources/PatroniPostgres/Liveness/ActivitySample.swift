@@ -56,17 +56,14 @@ extension ActivitySample {
 extension ActivitySample.Process {
     /// Nil if the process has exited. Blocking.
     fileprivate init?(reading entry: ProcessEntry) {
-        guard let stat = try? FileReading.text("/proc/\(entry.pid)/stat"),
-            let status = try? FileReading.text("/proc/\(entry.pid)/status"),
-            let title = ProcessTable.commandLine(of: entry.pid).first, let nameEnd = stat.lastIndex(of: ")")
+        guard let status = try? FileReading.text("/proc/\(entry.pid)/status"),
+            let title = ProcessTable.commandLine(of: entry.pid).first
         else { return nil }
-        // utime and stime are fields 14 and 15, in units of 10 ms. The command name is field 2.
-        let ticks = stat[nameEnd...].split(separator: " ").dropFirst(12).prefix(2).compactMap { Int64($0) }
         let switches = status.split(separator: "\n").first { $0.hasPrefix("voluntary_ctxt_switches:") }
         self.init(
             startTicks: entry.startTicks, title: title.trimmed, state: entry.state,
             wakeUps: switches?.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) } ?? 0,
-            cpuTime: .milliseconds(ticks.reduce(0, +) * 10))
+            cpuTime: entry.cpuTime)
     }
 
     /// A backend has the postmaster's command line until it has read the startup packet.
