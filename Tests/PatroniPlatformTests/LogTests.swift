@@ -6,7 +6,6 @@ import Logging
 import PatroniSupport
 import Testing
 
-@testable import PatroniHA
 @testable import PatroniPlatform
 
 @Suite struct LogTests {
