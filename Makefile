@@ -13,7 +13,7 @@ ROW = IntegrationTests/(BadInput|BadObjects|BesideRealPatroni|ChangingOver|InKub
 CLUSTERS = '--filter $(ROW)' '--filter IntegrationTests --skip $(ROW)'
 STATIC = -c release --static-swift-stdlib --scratch-path .build-release -Xlinker -s
 
-.PHONY: help charts image build build-tests release package dist test-dist test-package test-machines test unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
+.PHONY: help charts image build build-tests release package dist test-dist test-package test-machines test test-lab unit only integration coverage demo format lint conformance docs clean install-dependencies simulator simulate unseen histories mutations model test-kubernetes versions edges headlines bench differential upgrade
 
 help: ## list these verbs
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-22s%s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -62,13 +62,16 @@ build-tests: ## debug build of everything
 
 # The tests of patronictl have a process of their own: beside simulated histories, which keep all threads busy, an embedded store
 # may not answer in time.
-test: install-dependencies build-tests ## all tests: rules, rooms, real PostgreSQL and etcd, beside real Patroni
+test: install-dependencies test-lab build-tests ## all tests: rules, rooms, real PostgreSQL and etcd, beside real Patroni
 	@scripts/install-consul
 	@scripts/install-zookeeper
 	@scripts/install-postgres 17 $${FOLDER:-/var/tmp/postgres-versions}/17 > /dev/null || echo "the major upgrade test will fail"
 	scripts/side-by-side $(CLUSTERS) '--filter PatroniPostgresTests|PatroniDCSTests' \
 	    '--skip IntegrationTests --skip PatroniPostgresTests --skip PatroniDCSTests --skip PatroniControlTests' \
 	    '--filter PatroniControlTests'
+
+test-lab: install-dependencies ## the tests of harness/lab, with real etcd and PostgreSQL
+	PYTHONPATH=harness python3 -B -m unittest discover -s Tests/Lab
 
 # One thread runs a history; the debug builds of the tests look for overlapping accesses.
 SIMULATOR = .build-sim/release/patroni-simulator

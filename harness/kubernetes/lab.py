@@ -26,6 +26,12 @@ import tempfile
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.dirname(HERE))
+from lab import Failed
+from lab.etcd import Etcd
+from lab.ports import free_port
+
 DEFAULT_DIR = os.environ.get('K8S_LAB_DIR') or os.path.join(tempfile.gettempdir(), 'k8s-lab')
 SA_DIR = '/var/run/secrets/kubernetes.io/serviceaccount'  # fixed by Kubernetes, the same in every pod
 CLONE_NEWNET, CLONE_NEWNS = 0x40000000, 0x00020000
@@ -199,26 +205,12 @@ class Lab:
 
     # ---- servers -----------------------------------------------------------------------------------------------
     def start_etcd(self):
-        port, peer = self.s['etcd_port'], self.s['etcd_peer_port']
-        self.spawn('etcd', [self.s['etcd'], '--name', 'lab', '--data-dir', self.p('etcd'),
-                            '--listen-client-urls', 'http://127.0.0.1:%d' % port,
-                            '--advertise-client-urls', 'http://127.0.0.1:%d' % port,
-                            '--listen-peer-urls', 'http://127.0.0.1:%d' % peer,
-                            '--initial-advertise-peer-urls', 'http://127.0.0.1:%d' % peer,
-                            '--initial-cluster', 'lab=http://127.0.0.1:%d' % peer, '--unsafe-no-fsync'])
-        end = time.time() + 30
-        while time.time() < end:
-            try:
-                c = http.client.HTTPConnection('127.0.0.1', port, timeout=2)
-                c.request('GET', '/health')
-                if json.loads(c.getresponse().read()).get('health') == 'true':
-                    return
-            except (OSError, ValueError):
-                pass
-            if not self.alive('etcd'):
-                die('etcd died, see %s' % self.p('logs', 'etcd.log'))
-            time.sleep(0.1)
-        die('etcd did not become healthy')
+        etcd = Etcd('lab', self.p('etcd'), self.s['etcd_port'], self.s['etcd_peer_port'], binary=self.s['etcd'],
+                    options=['--unsafe-no-fsync'])
+        try:
+            etcd.start(lambda command: self.spawn('etcd', command), 30)
+        except Failed as problem:
+            die('%s, see %s' % (problem, self.p('logs', 'etcd.log')))
 
     def start_apiserver(self, i):
         srv = self.s['servers'][i]
@@ -386,21 +378,6 @@ class Lab:
                 shutil.copy(os.path.join(pods, f), os.path.join(SA_DIR, f))
             with open(marker, 'w') as f:
                 f.write(self.dir)
-
-
-def free_port(hosts):
-    for _ in range(200):
-        with socket.socket() as a:
-            a.bind((hosts[0], 0))
-            port = a.getsockname()[1]
-        try:
-            for h in hosts:
-                with socket.socket() as b:
-                    b.bind((h, port))
-            return port
-        except OSError:
-            continue
-    die('no free port')
 
 
 def api_server():

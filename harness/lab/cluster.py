@@ -1,0 +1,143 @@
+"""A cluster of real members with a real DCS."""
+import argparse
+import random
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+
+from . import ROOT, Failed
+from .etcd import Etcd
+from .member import Member
+from .sandbox import Sandbox
+from .wait import T, wait_until
+
+NAMES = ('anna', 'berta', 'clara')
+
+
+class Cluster(Sandbox):
+    """Subclasses configure the cluster through the class attributes. `options` provides `dcs` and `seed`."""
+    member_class, size = Member, 3
+    ttl, loop_wait, retry_timeout = 20, 2, 3
+    # `clients` is the network that pg_hba.conf trusts.
+    dcs_address, clients = '127.0.0.1', '127.0.0.1/32'
+    poll_interval = 0.1
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        super().__init__(f'patroni-{Path(sys.argv[0]).name}-{options.dcs}-{options.seed}.', password='chaos')
+        self.options, self.dcs, self.random = options, options.dcs, random.Random(options.seed)
+        # On Kubernetes, a member must have the name of its pod.
+        self.names = [f'chaos-{number}' if self.dcs == 'kubernetes' else NAMES[number] for number in range(self.size)]
+        self.members = {name: self.member_class(self, name) for name in self.names}
+        self.problem: str | None = None
+        self.kubernetes_command: list[str] = []
+        self.stopping = threading.Event()
+        self.log = (self.dir / 'chaos.log').open('a')
+        self.report(f'{options.dcs}, seed {options.seed}, {self.dir}')
+
+    def report(self, text: str) -> None:
+        line = f'{datetime.now().astimezone():%H:%M:%S.%f}'[:-3] + f' {text}'
+        print(line, flush=True)
+        print(line, file=self.log, flush=True)
+
+    def fail(self, text: str) -> None:
+        """Record a failure from any thread. The next `check` raises the first one."""
+        self.problem = self.problem or text
+
+    def check(self) -> None:
+        if self.problem:
+            raise Failed(self.problem)
+
+    def pause(self, low: float, high: float | None = None) -> None:
+        """Sleep for `low` seconds, or for a random time up to `high`. A recorded failure ends the sleep."""
+        deadline = time.monotonic() + (low if high is None else self.random.uniform(low, high))
+        while time.monotonic() < deadline and not self.problem:
+            time.sleep(0.05)
+
+    def until(self, what: str, condition: Callable[[], T | None], timeout: float = 90) -> T:
+        return wait_until(what, condition, timeout, self.poll_interval)
+
+    def prepare(self) -> None:
+        """Start the DCS and write the configuration files, without starting a member."""
+        self.stage_binaries()
+        dcs = self.start_dcs()
+        for member in self.members.values():
+            member.dir.mkdir()
+            self.prepare_member(member)
+            member.install(member.configuration('chaos', dcs, f'''\
+  dcs:
+    ttl: {self.ttl}
+    loop_wait: {self.loop_wait}
+    retry_timeout: {self.retry_timeout}
+    # An interrupted pg_rewind can leave a data directory that must be cloned again.
+    postgresql: {{use_pg_rewind: true, remove_data_directory_on_rewind_failure: true}}
+  initdb: [{{encoding: UTF8}}, {{locale: C.UTF-8}}, data-checksums]
+  pg_hba: ['local all all trust', 'host all all {self.clients} trust', 'host replication all {self.clients} trust']'''))
+
+    def prepare_member(self, member: Member) -> None:
+        """Create the files that a member needs besides patroni.yml. An override can also change the member's paths."""
+        if not self.kubernetes_command:
+            return
+        state, file = self.dir / 'lab', member.dir / 'kubeconfig'
+        server = next(line.split()[1] for line in (state / 'admin.kubeconfig').read_text().splitlines() if '"server"' in line)
+        file.write_text(f'''apiVersion: v1
+kind: Config
+current-context: lab
+clusters: [{{name: lab, cluster: {{server: {server.strip(',')}, certificate-authority: {state}/pods/{member.name}/ca.crt}}}}]
+contexts: [{{name: lab, context: {{cluster: lab, user: pod, namespace: chaos}}}}]
+users: [{{name: pod, user: {{tokenFile: {state}/pods/{member.name}/token}}}}]
+''')
+        member.environment = {'KUBECONFIG': str(file)}
+
+    def start_dcs(self) -> str:
+        """Start the DCS and return its section of patroni.yml."""
+        if self.dcs == 'etcd3':
+            port = self.start_etcd(Etcd('chaos', self.dir / 'etcd', host=self.dcs_address))
+            return f"etcd3: {{hosts: ['{self.dcs_address}:{port}']}}"
+        if self.dcs == 'kubernetes':
+            self.start_kubernetes()
+            return 'kubernetes: {namespace: chaos, labels: {application: patroni}}'
+        return f'embedded: {{path: {self.dir}/store.db}}'
+
+    def start_kubernetes(self, *arguments: str) -> None:
+        self.kubernetes_command = [sys.executable, f'{ROOT}/harness/kubernetes/lab.py', '--dir', f'{self.dir}/lab']
+        subprocess.check_call([*self.kubernetes_command, 'up', '--no-sa-dir', '--no-manifest', '--namespace', 'chaos',
+                               '--cluster', 'chaos', *arguments], stdout=self.log)
+
+    def primary(self) -> Member | None:
+        """Return the member that reports the primary role, or None unless exactly one does."""
+        primaries = [member for member in self.members.values() if member.is_primary()]
+        return primaries[0] if len(primaries) == 1 else None
+
+    def replicas(self) -> list[Member]:
+        primary = self.primary()
+        return [member for member in self.members.values() if member is not primary]
+
+    def patch_config(self, change: object) -> bool:
+        """Change the dynamic configuration through the first member that accepts the request."""
+        return any(member.request('config', 'PATCH', change)[0] == 200 for member in self.members.values())
+
+    def run_test(self, test: Callable[[], object], keep: bool = False) -> int:
+        """Run `test`, clean up and return the exit status. After a failure, keep the directory and print its path last."""
+        failed = True
+        try:
+            test()
+            failed = False
+        except Failed as problem:
+            self.report(f'FAILED: {problem}')
+        finally:
+            self.clean(keep=failed or keep)
+            if failed or keep:
+                print(self.dir, flush=True)
+        return int(failed)
+
+    def clean(self, keep: bool = False) -> None:
+        self.stopping.set()
+        for member in self.members.values():
+            member.may_be_dead = True
+        if self.kubernetes_command:
+            subprocess.call([*self.kubernetes_command, 'down', *(['--keep'] if keep else [])], stdout=self.log)
+        super().clean(keep)
