@@ -20,13 +20,14 @@ extension WhyPage {
     }
 
     /// Why this member cannot rejoin the cluster. Takes precedence over the failed starts that follow from it.
-    var rewindTrouble: String? {
+    var rewindTrouble: ReportedTrouble? {
         guard snapshot.state != .creatingReplica,
             snapshot.server.running.map({ $0.isStreaming || $0.isPrimary }) != true
         else { return nil }
         switch memory?.divergence {
-        case .rewindFailed(let why)?: return Reason.needsCopy(why).text(snapshot.name)
-        case .diverged?: return snapshot.conditions.rewindObstacle.map { "could not run pg_rewind: \($0)" }
+        case .rewindFailed(let why)?: return ReportedTrouble(.needsCopy(why), of: snapshot.name)
+        case .diverged?:
+            return snapshot.conditions.rewindObstacle.map { ReportedTrouble("could not run pg_rewind: \($0)") }
         default: return nil
         }
     }

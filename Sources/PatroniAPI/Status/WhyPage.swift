@@ -24,7 +24,7 @@ struct WhyPage: Sendable {
         ]
         out["leader"] = JSON(snapshot.cluster?.leaderName?.text)
         out["nobody_leads"] = log.currentElection.map { .object($0.json) } ?? .null
-        if let trouble = trouble ?? snapshot.duplicateWarning { out["trouble"] = .string(trouble) }
+        trouble?.add(to: &out)
         addCauses(to: &out)
         if let sealing { out["sealed_failover"] = .object(sealing) }
         out["last_change"] = stories.last.map { .object($0.json) } ?? .null
@@ -68,20 +68,26 @@ struct WhyPage: Sendable {
     private var lastFailure: JSONObject? {
         for entry in log.entries.reversed() {
             guard case .ended(let job, .failed(let why), _) = entry.event else { continue }
-            return ["at": .string(entry.at.iso8601()), "task": .string(job.name), "why": .string(why)]
+            return [
+                "at": .string(entry.at.iso8601()), "task": .string(job.name), "why": .string(why),
+                "kind": .string(FailedJobKind(job).rawValue),
+            ]
         }
         return nil
     }
 
+    private var trouble: ReportedTrouble? {
+        rewindTrouble ?? lastCycleTrouble ?? snapshot.duplicateWarning.map { ReportedTrouble($0) }
+    }
+
     /// The last turn's result, when it is one that an operator should know of. A comparison of timelines, or the next attempt to
     /// start PostgreSQL, does not end the trouble that it belongs to.
-    private var trouble: String? {
-        if let rewindTrouble { return rewindTrouble }
+    private var lastCycleTrouble: ReportedTrouble? {
         for case let turn? in log.entries.reversed().map(\.turn) {
             guard let reason = turn.steps.last?.verdict.decision.reason else { return nil }
             switch reason {
             case .jobInProgress(.checkDivergence), .jobInProgress(.start): continue
-            default: return reason.isWarning ? reason.text(snapshot.name) : nil
+            default: return reason.isWarning ? ReportedTrouble(reason, of: snapshot.name) : nil
             }
         }
         return nil
@@ -96,7 +102,7 @@ struct WhyPage: Sendable {
         let stories = log.stories
         var out = ""
         if let report = log.currentElection { out += report.text + "\n\n" }
-        if let trouble = trouble ?? snapshot.duplicateWarning { out += "\(snapshot.name) says: \(trouble)\n\n" }
+        if let trouble { out += "\(snapshot.name) says: \(trouble.text)\n\n" }
         guard let last = stories.last else {
             return out + "Nothing has changed at \(snapshot.name) since its agent started.\n"
         }

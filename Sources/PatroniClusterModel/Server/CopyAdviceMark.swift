@@ -1,4 +1,4 @@
-// The phrase by which members of all releases report that they must be reinitialized.
+// The hint that a member appends to a message if it must be reinitialized.
 
 /// Stands in what an agent says where nothing but a new copy of the leader's data helps.
 package enum CopyAdvice {

@@ -47,17 +47,16 @@ struct ClusterEvent: Hashable {
 extension Story {
     /// The story's outcome and its trigger; `patronictl why` has the steps between.
     fileprivate var inOneLine: String {
-        let texts = lines.map(\.text)
         // Only the new leader's own record tells why the leader changed.
         if case .following? = before, case .following? = after { return title }
-        if let wish = texts.first(where: { $0.hasPrefix("an operator asked") }) {
-            return isTakeover ? "\(title): \(wish)" : title
+        if let request = lines.first(where: { $0.kind == .operatorRequest }) {
+            return isTakeover ? "\(title): \(request.text)" : title
         }
         if case .following(let former)? = before, isTakeover,
-            texts.contains(where: { $0.contains("\(former): no answer") })
+            lines.contains(where: { $0.unreachable.contains(former) })
         {
             return "\(title), which held the leader key no more and did not answer"
         }
-        return texts.first.map { "\(title): \($0)" } ?? title
+        return lines.first.map { "\(title): \($0.text)" } ?? title
     }
 }

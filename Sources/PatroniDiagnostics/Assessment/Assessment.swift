@@ -165,7 +165,7 @@ package struct Assessment: Sendable {
         let leaderRuns = leader.map { facts.answers[$0.name]?.silence == nil && $0.state != "stopped" } ?? false
         let isArchiveOnly = facts.cluster.member(name)?.tags.isArchiveOnly ?? false
         let lacksStream = leaderRuns && row.state != "streaming" && !isArchiveOnly
-        let reason = lacksStream ? facts.answers[name]?.why?["trouble"]?.string : nil
+        let reason = lacksStream ? ReportedTrouble(page: facts.answers[name]?.why) : nil
         // After a restart or a timeline switch, PostgreSQL streams only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
         // A standby that says why it doesn't stream is behind for that reason.
@@ -183,24 +183,15 @@ package struct Assessment: Sendable {
                 brief: brief, says: "\(name) does not stream.",
                 todo: "Wait some seconds; then read the server's log on \(name).")
         }
-        let obstacle = Self.obstacle(in: reason)
-        if let (why, cure) = copyAdvice(for: name, in: obstacle) {
+        if let (why, cure) = copyAdvice(for: name, in: reason.detail, needsReinit: reason.detailNeedsReinit) {
             return Trouble(brief: "needs a new copy", says: "\(name) does not stream: \(why).", todo: cure)
         }
-        let isLogin = reason.firstRange(of: "password authentication failed") != nil
+        let isLogin = reason.text.firstRange(of: "password authentication failed") != nil
         return Trouble(
-            brief: brief, says: "\(name) does not stream: \(obstacle).",
+            brief: brief, says: "\(name) does not stream: \(reason.detail).",
             todo: isLogin
                 ? "Make postgresql.authentication.replication in its configuration and the role's password the same."
                 : "Mend that.")
-    }
-
-    /// The agent's line begins with what it does, which is nothing.
-    static func obstacle(in line: String) -> Substring {
-        for mark in ["FATAL:", "nothing is streamed:"] {
-            if let found = line.firstRange(of: mark) { return line[found.upperBound...].drop { $0 == " " } }
-        }
-        return line[...]
     }
 
     private func streams(_ name: MemberName, from leader: MemberName) -> Bool {
@@ -242,7 +233,8 @@ package struct Assessment: Sendable {
         _ name: MemberName, _ reason: String, _ state: String = MemberState.startFailed.rawValue
     ) -> Trouble {
         let says = "PostgreSQL on \(name) \(Self.sentence(state))"
-        if let (why, cure) = copyAdvice(for: name, in: reason[...]) {
+        let needsReinit = ReportedTrouble(page: facts.answers[name]?.why)?.needsReinit == true
+        if let (why, cure) = copyAdvice(for: name, in: reason, needsReinit: needsReinit) {
             return Trouble(brief: "needs a new copy", says: "\(says): \(why).", todo: cure, isGrave: true)
         }
         return Trouble(
@@ -267,15 +259,13 @@ package struct Assessment: Sendable {
         let why = facts.answers[name]?.why
         let failure = why?["last_failure"]
         // If the member has to be reinitialized, failed starts are only a consequence.
-        if let trouble = why?["trouble"]?.string, trouble.contains(CopyAdvice.mark) { return trouble }
+        if let trouble = ReportedTrouble(page: why), trouble.needsReinit { return trouble.text }
         switch facts.cluster.member(name)?.state {
         // The next task is under way: what failed was an earlier one.
         case .stopping: return nil
         // An agent whose PostgreSQL can't start tries again in every turn.
         case .starting, .startingAfterCustomBootstrap, .restarting:
-            guard failure?["task"]?.string?.firstRange(of: "start") != nil, isRecent(failure, at: name) else {
-                return nil
-            }
+            guard FailedJobKind(lastFailure: failure) == .start, isRecent(failure, at: name) else { return nil }
         case .crashed, .stopped:
             // What the agent says now counts before a task that failed long ago.
             if let trouble = why?["trouble"]?.string { return trouble }
@@ -293,7 +283,7 @@ extension Assessment {
         let succeeded = facts.cluster.history?.rows.last?.time.flatMap(WallTime.init(text:))
         return members.compactMap { member in
             let failure = facts.answers[member.name]?.why?["last_failure"]
-            guard failure?["task"]?.string == "promote", let why = failure?["why"]?.string,
+            guard FailedJobKind(lastFailure: failure) == .promote, let why = failure?["why"]?.string,
                 let at = failure?["at"]?.wallTime, succeeded.map({ $0 < at }) ?? true,
                 age(of: at, at: member.name) < settings.ttl + settings.ttl
             else { return nil }

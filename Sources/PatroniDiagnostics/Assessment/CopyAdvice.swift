@@ -20,14 +20,14 @@ extension Assessment {
     }
 
     /// The reason without the advice, and the advice with its cost. Nil: something else than a new copy may help.
-    func copyAdvice(for name: MemberName, in reason: Substring) -> (why: String, cure: String)? {
+    func copyAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
         let copy = "its data anew\(key("i", "reinit \(facts.scope) \(name)"))\(copyCost.map { ": \($0)" } ?? "")."
-        guard let mark = reason.firstRange(of: CopyAdvice.mark) else {
+        guard needsReinit else {
             // PostgreSQL's words for a standby that has WAL which the leader never had.
             guard !facts.settings.usePgRewind, reason.contains("is not in this server's history") else { return nil }
-            return (String(reason), "Switch postgresql.use_pg_rewind on, or copy \(copy)")
+            return (reason, "Switch postgresql.use_pg_rewind on, or copy \(copy)")
         }
-        let why = String(reason[..<mark.lowerBound].dropLast { $0 == " " } + reason[mark.upperBound...])
-        return (why, "Copy \(copy)")
+        // The advice names the full command, which makes the member's own hint redundant.
+        return (reason.replacing(" " + CopyAdvice.mark, with: "", maxReplacements: 1), "Copy \(copy)")
     }
 }

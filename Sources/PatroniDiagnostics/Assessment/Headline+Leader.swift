@@ -64,11 +64,11 @@ extension Assessment {
                 let page = now.facts.answers[leader.name]?.page, page["replication_state"]?.string == nil
             else { return nil }
             let source = now.settings.standbyCluster?.hosts.map { " (\($0))" } ?? ""
-            let reason = now.facts.answers[leader.name]?.why?["trouble"]?.string
+            let trouble = ReportedTrouble(page: now.facts.answers[leader.name]?.why)
             return Headline(
                 .bad, "This standby cluster receives nothing. \(leader.name) leads it.",
                 "Look at the other site's primary\(source), the network to it and the login.",
-                items: reason.map { [String(Assessment.obstacle(in: $0))] } ?? [])
+                items: trouble.map { [$0.detail] } ?? [])
         },
     ]
 
@@ -95,7 +95,7 @@ extension Assessment {
                     "Look at \(leader): is its disk full or frozen, is the postmaster stopped (kill -CONT)? Slow authentication or a locked system catalog has the same effect.\(now.evasion)",
                     items: why.isEmpty ? [] : [why])
             case .refused(let why):
-                return now.refusal(by: leader, why)
+                return now.refusal(by: leader, why, cause: report.refusalCause)
             default: return nil
             }
         },
@@ -128,14 +128,15 @@ extension Assessment {
     ]
 
     /// What PostgreSQL says to a new client, without the address that libpq puts before it, and what helps.
-    private func refusal(by leader: MemberName, _ message: String) -> Headline {
+    private func refusal(by leader: MemberName, _ message: String, cause: WriteReport.RefusalCause) -> Headline {
         let words = message.firstRange(of: "FATAL:").map { message[$0.upperBound...] } ?? message[...]
         let why = words.drop { $0 == " " }
-        let lacksSpace = message.contains("No space left") || fullVolume(of: leader) != nil
+        let lacksSpace = cause == .diskFull || message.contains("No space left") || fullVolume(of: leader) != nil
         let todo =
             lacksSpace
             ? "Make room on \(leader), but delete nothing in the data directory.\(evasion)"
-            : RefusalAdvice.forClients(message, on: leader, restart: key("r", "restart \(facts.scope) \(leader)"))
+            : RefusalAdvice.forClients(
+                message, cause: cause, on: leader, restart: key("r", "restart \(facts.scope) \(leader)"))
                 ?? "Fix the error. The server log on \(leader) has the details.\(evasion)"
         return Headline(.bad, "New clients can't write. PostgreSQL on \(leader) refuses them: \(why).", todo)
     }

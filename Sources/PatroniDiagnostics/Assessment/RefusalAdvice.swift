@@ -4,13 +4,15 @@ import PatroniClusterModel
 
 enum RefusalAdvice {
     /// For errors that affect all clients; nil if the message is not recognized.
-    static func forClients(_ message: String, on member: MemberName, restart: String) -> String? {
-        func has(_ parts: String...) -> Bool { parts.contains { message.contains($0) } }
+    static func forClients(_ message: String, cause: WriteReport.RefusalCause, on member: MemberName, restart: String)
+        -> String?
+    {
+        func has(_ part: String) -> Bool { message.contains(part) }
         if has("too many clients") {
             return
                 "Not even superusers get in, psql neither. On \(member), end sessions with kill PID (never kill -9): ps -ef shows them as \"postgres: …\". Then put a pooler in front of it."
         }
-        if has("connections are taken", "connection slots") {
+        if cause == .connectionLimit || has("connection slots") {
             return "End sessions that are not needed (pg_terminate_backend), or put a pooler in front of it."
         }
         if has("could not open shared memory segment") {

@@ -33,7 +33,18 @@ package struct WriteReport: Sendable, Hashable {
         case silent(String)
     }
 
+    /// Why a write was refused.
+    package enum RefusalCause: String, Sendable, Hashable {
+        /// PostgreSQL returned an error, and the outcome has its message.
+        case serverError = "server_error"
+        /// Only the connection slots that are reserved for superusers are free.
+        case connectionLimit = "connection_limit"
+        case diskFull = "disk_full"
+    }
+
     package var outcome: Outcome
+    /// Applies only if the outcome is ``Outcome/refused(_:)``.
+    package var refusalCause = RefusalCause.serverError
     /// On the member's own clock.
     package var at: WallTime
     /// `synchronous_standby_names` and `synchronous_commit`, as far as they were read.
@@ -72,6 +83,7 @@ package struct WriteReport: Sendable, Hashable {
         case .written, .unconfirmed: break
         case .readOnly(let text), .refused(let text), .unasked(let text), .silent(let text): out["says"] = .string(text)
         }
+        if case .refused = outcome { out["cause"] = .string(refusalCause.rawValue) }
         if !commitLevel.isEmpty {
             out["synchronous_standby_names"] = .string(names)
             out["synchronous_commit"] = .string(commitLevel)
@@ -88,7 +100,10 @@ package struct WriteReport: Sendable, Hashable {
         case "written": outcome = .written
         case "unconfirmed": outcome = .unconfirmed
         case "read_only": outcome = .readOnly(says)
-        case "refused": outcome = .refused(says)
+        case "refused":
+            outcome = .refused(says)
+            let cause = json["cause"]?.string.map { RefusalCause(rawValue: $0) ?? .serverError }
+            refusalCause = cause ?? LegacyPhrases.refusalCause(from: says)
         case "login_refused": outcome = .unasked(says)
         case "silent": outcome = .silent(says)
         default: return nil

@@ -57,6 +57,8 @@ extension Story.Line {
         out["took_ms"] = took.map(\.milliseconds)
         out["rule"] = rule.map(JSON.string)
         out["because"] = because.map(JSON.string)
+        out["kind"] = .string(kind.rawValue)
+        if !unreachable.isEmpty { out["unreachable"] = .array(unreachable.map { .string($0.text) }) }
         return out
     }
 
@@ -70,6 +72,13 @@ extension Story.Line {
             }
         self.init(
             at: at, text: text, took: took, rule: json["rule"]?.string, because: json["because"]?.string)
+        if let name = json["kind"]?.string {
+            kind = Kind(rawValue: name) ?? .other
+            unreachable = (json["unreachable"]?.array ?? []).compactMap(\.string).map { MemberName($0) }
+        } else {
+            kind = LegacyPhrases.stepKind(from: text)
+            unreachable = LegacyPhrases.unreachableMembers(from: text)
+        }
     }
 
     /// One line, and another for the rule.

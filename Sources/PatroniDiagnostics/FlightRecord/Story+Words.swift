@@ -12,7 +12,8 @@ extension FlightEntry {
         }
         switch event {
         case .started(let version): return line("the agent has started, version \(version)")
-        case .requested(let job): return line("an operator asked for it; began: \(job.name)")
+        case .requested(let job):
+            return [Story.Line(at: at, text: "an operator asked for it; began: \(job.name)", kind: .operatorRequest)]
         case .ended(let job, let outcome, took: let took): return line("\(job.name): \(outcome.words)", took: took)
         case .nobodyLeads(let report): return line(report.text)
         case .letGo(let record): return record.lines
@@ -32,7 +33,7 @@ extension FlightEntry {
 extension TurnRecord {
     /// What was new, what was asked and done, and how it ended.
     package func lines(after previous: TurnRecord?) -> [Story.Line] {
-        news(after: previous).map { Story.Line(at: observation.wallTime, text: $0) } + steps.compactMap(line)
+        news(after: previous) + steps.compactMap(line)
     }
 
     private func line(_ step: Step) -> Story.Line? {
@@ -41,7 +42,9 @@ extension TurnRecord {
         switch step.verdict.decision {
         case .ask:
             guard let learned = step.learned, let text = words(learned) else { return nil }
-            return Story.Line(at: at, text: text, took: step.took)
+            var line = Story.Line(at: at, text: text, took: step.took)
+            if case .peers(let peers) = learned { line.unreachable = peers.filter { $0.answer == nil }.map(\.name) }
+            return line
         case .act(let action, let reason):
             guard let learned = step.learned else { return nil }
             if case .leaderKey(.renewLeaderKey, .held, _) = learned { return nil }
@@ -99,19 +102,23 @@ extension TurnRecord {
 
     // MARK: what was new
 
-    private func news(after previous: TurnRecord?) -> [String] {
+    private func news(after previous: TurnRecord?) -> [Story.Line] {
         let before = previous?.observation
-        var news: [String] = []
-        if let text = leadership, text != previous?.leadership { news.append(text + leaderKeyDetails(previous)) }
+        var news: [Story.Line] = []
+        func add(_ text: String, kind: Story.Line.Kind = .other) {
+            news.append(Story.Line(at: observation.wallTime, text: text, kind: kind))
+        }
+        if let text = leadership, text != previous?.leadership { add(text + leaderKeyDetails(previous)) }
         if observation.settings.isPaused != before?.settings.isPaused ?? false {
-            news.append(observation.settings.isPaused ? "maintenance mode is on" : "maintenance mode is off")
+            add(observation.settings.isPaused ? "maintenance mode is on" : "maintenance mode is off")
         }
         if let request = cluster?.failover, request != previous?.cluster?.failover {
-            news.append(
+            add(
                 "an operator asked for a \(request.word)"
-                    + (request.leader.map { " from \($0)" } ?? "") + (request.candidate.map { " to \($0)" } ?? ""))
+                    + (request.leader.map { " from \($0)" } ?? "") + (request.candidate.map { " to \($0)" } ?? ""),
+                kind: .operatorRequest)
         }
-        if observation.server.kindOf != before?.server.kindOf { news.append(serverText) }
+        if observation.server.kindOf != before?.server.kindOf { add(serverText) }
         return news
     }
 

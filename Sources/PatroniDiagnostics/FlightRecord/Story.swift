@@ -33,6 +33,11 @@ extension TurnRecord {
 /// How a member came from one settled state to the next, or why it has not arrived yet.
 package struct Story: Sendable, Hashable {
     package struct Line: Sendable, Hashable {
+        package enum Kind: String, Sendable, Hashable {
+            case operatorRequest = "operator_request"
+            case other
+        }
+
         package var at: WallTime
         package var text: String
         package var took: Duration?
@@ -40,7 +45,9 @@ package struct Story: Sendable, Hashable {
         package var rule: String?
         /// The rule's sentence.
         package var because: String?
-
+        package var kind = Kind.other
+        /// The members that were queried in this step and did not respond.
+        package var unreachable: [MemberName] = []
     }
 
     package var member: MemberName

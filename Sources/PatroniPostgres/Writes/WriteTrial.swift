@@ -30,6 +30,7 @@ struct WriteTrial: Sendable {
                 report.outcome = .readOnly("default_transaction_read_only")
             } else if row.bool("is_full") {
                 report.outcome = .refused("all connections are taken (max_connections is \(row["most"] ?? "unknown"))")
+                report.refusalCause = .connectionLimit
             } else if kind == .writing {
                 report.outcome = await write(connection, by: deadline)
             } else {
@@ -37,6 +38,7 @@ struct WriteTrial: Sendable {
             }
             if report.outcome == .written, await isDiskFull(by: deadline) {
                 report.outcome = .refused("no table can grow: No space left on device")
+                report.refusalCause = .diskFull
             }
             await connection.close()
             return report

@@ -61,6 +61,7 @@ extension Scene {
         Scene("the primary's disk hangs") { now in now.writes(.silent("nothing that it writes reaches the disk")) },
         Scene("clients have taken all connections") { now in
             now.writes(.refused("all connections are taken (max_connections is 100)"))
+            now.answers["pg1"]?.writes?.refusalCause = .connectionLimit
         },
         Scene("clients have taken those of superusers as well") { now in
             now.writes(

@@ -1,0 +1,35 @@
+// The only code that derives facts from the English messages of other members.
+
+import PatroniClusterModel
+
+/// Releases up to 1e52079b send these facts as text only. Each function is used only if the typed key is absent from a response.
+/// The phrases are copies of what those releases send, so they must not follow a rewording of the current messages.
+package enum LegacyPhrases {
+    static func trouble(from text: String) -> ReportedTrouble {
+        let obstacle = text.firstRange(of: "nothing is streamed:").map { text[$0.upperBound...].drop { $0 == " " } }
+        return ReportedTrouble(
+            text, streamObstacle: obstacle.map(String.init), needsReinit: text.contains("(patronictl reinit)"))
+    }
+
+    static func refusalCause(from text: String) -> WriteReport.RefusalCause {
+        if text.contains("connections are taken") { return .connectionLimit }
+        return text.hasPrefix("no table can grow") ? .diskFull : .serverError
+    }
+
+    static func jobKind(fromName name: String) -> FailedJobKind {
+        if name == "promote" { return .promote }
+        return name.contains("start") ? .start : .other
+    }
+
+    static func stepKind(from text: String) -> Story.Line.Kind {
+        text.hasPrefix("an operator asked") ? .operatorRequest : .other
+    }
+
+    /// Reads the names from a step such as `asked a: no answer; b: 0/3000060 on timeline 1`.
+    static func unreachableMembers(from text: String) -> [MemberName] {
+        let suffix = ": no answer"
+        guard text.hasPrefix("asked ") else { return [] }
+        return text.trimmingPrefix("asked ").split(separator: "; ").filter { $0.hasSuffix(suffix) }
+            .map { MemberName(String($0.dropLast(suffix.count))) }
+    }
+}
