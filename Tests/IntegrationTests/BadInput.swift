@@ -150,9 +150,9 @@ extension IntegrationTests {
             }
         }
 
-        @Test func `a data directory that cannot be made is an error, and nothing else is harmed`() async throws {
+        @Test(.enabled(if: getuid() == 0, "the agent must run as another user"))
+        func `a data directory that cannot be made is an error, and nothing else is harmed`() async throws {
             let lab = try await Lab.shared.value
-            guard lab.user != nil else { return }
             let cluster = try await TestCluster.prepare(Self.store, members: [lab.ours])
             let member = cluster.members[0]
             try await Shell.check("mkdir -p \(cluster.folder)/closed && chmod 700 \(cluster.folder)/closed")
@@ -195,7 +195,7 @@ extension IntegrationTests {
                 let leader = try await cluster.waitForLeader()
                 let before = try await cluster.key(key)
                 let postmasters = await cluster.postmasters()
-                guard let etcd = cluster.etcd else { return }
+                let etcd = try #require(cluster.etcd)
                 try await etcd.put("/service/batman/\(key)", #"{"not": [json"#)
                 try await Task.sleep(for: .seconds(4))
                 for member in cluster.members { #expect(member.isAgentRunning, "\(member.name) has ended") }

@@ -28,7 +28,7 @@ extension IntegrationTests {
                     "\(other.implementation.control) -c \(other.configurationFile) drill \(kind) --force -f json "
                         + "--dsn \(Shell.quoted(target))", seconds: 400)
                 let report = try #require(try? JSON.parse(drill.output).object, "\(drill)")
-                #expect(report["leader"]?.string != leader.name)
+                #expect(try #require(report["leader"]?.string) != leader.name)
                 #expect(report["surprises"]?.array == [], "\(drill)")
                 #expect(report["rows_acknowledged"]?.int ?? 0 > 50)
                 #expect(

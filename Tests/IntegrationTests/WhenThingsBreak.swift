@@ -4,6 +4,7 @@
 import Glibc
 import PatroniClusterModel
 import PatroniSupport
+import TestSupport
 import Testing
 
 extension IntegrationTests {
@@ -166,14 +167,13 @@ extension IntegrationTests {
         }
 
         /// PostgreSQL reads the last segment from the archive before it becomes a primary, and ends when it is too short.
-        @Test func `half a segment in the archive keeps nobody from leading`() async throws {
+        @Test(.enabled(if: InstalledServer.version >= 14, "older servers need a restart for a new restore_command"))
+        func `half a segment in the archive keeps nobody from leading`() async throws {
             var options = ClusterOptions()
             options.postgres = ["recovery_conf: {restore_command: 'cp ../../archive/%f %p'}"]
             let ours = try await Lab.shared.value.ours
             try await TestCluster.with(.embedded, members: [ours, ours], options: options) { cluster in
                 let (old, archive) = (try await cluster.waitForLeader(), "\(cluster.folder)/archive")
-                // Before PostgreSQL 14 a new restore_command counts only from the next start on.
-                guard Int(try await old.sql("SHOW server_version_num")) ?? 0 >= 140_000 else { return }
                 let segment = try await old.sql("SELECT pg_walfile_name(pg_current_wal_lsn())")
                 try await Shell.check(
                     "mkdir \(archive) && head -c 5000000 \(old.dataDirectory)/pg_wal/\(segment) > \(archive)/\(segment) && chmod -R a+rX \(archive)"

@@ -48,7 +48,9 @@ import Testing
             let began = Mutex(false)
             let watching = Task { try await Self.events(api, count: .max) { _ in began.withLock { $0 = true } } }
             while !began.withLock({ $0 }) { await SystemTime().sleep(until: SystemTime().now + .milliseconds(10)) }
-            await api.server.stop(by: SystemTime().now + .seconds(600))
+            let deadline = SystemTime().now + .seconds(120)
+            await api.server.stop(by: deadline)
+            #expect(SystemTime().now < deadline, "the server waited for the open event stream until its deadline")
             _ = try? await watching.value
         }
     }

@@ -65,9 +65,14 @@ private final class Webhook: RequestHandler {
         #expect(try FileReading.text(file) == "leader_changed,beta,batman,beta leads after alpha,")
     }
 
-    @Test func `without settings nothing is sent`() async {
+    @Test func `without settings nothing is sent, not even after they are added`() async throws {
+        let file = "/tmp/patroni-unsent-notice-\(SystemTime().now.nanoseconds)"
+        defer { unlink(file) }
         let sender = sender(NotificationSettings())
         sender.tell(notice)
+        sender.follow(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$1\" >> \(file)' told"))
+        sender.tell(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
         await sender.drain()
+        #expect(try FileReading.text(file) == "redundancy_lost,")
     }
 }

@@ -132,7 +132,7 @@ final class HeardRecord: FlightRecording {
     }
 
     @Test func `another decision is told with both rules`() throws {
-        guard var turn = try FlightEntry(line: line).turn else { return }
+        var turn = try #require(try FlightEntry(line: line).turn)
         turn.memory.role = .primary
         turn.observation.server = .unresponsive("gone")
         let other = try FlightEntry(at: turn.observation.wallTime, member: "beta", event: .turn(turn)).line()

@@ -181,6 +181,7 @@ import Testing
             return Int((state >> 33) % UInt64(bound))
         }
         let good = Array(Self.golden.utf8)
+        var accepted = 0
         for _ in 0..<3000 {
             var bytes = good
             for _ in 0...next(6) {
@@ -190,7 +191,10 @@ import Testing
                 default: bytes = Array(bytes.prefix(10 + next(bytes.count)))
                 }
             }
-            if let value = try? YAML.parse(bytes) { _ = YAML.text(value) }
+            guard let value = try? YAML.parse(bytes) else { continue }
+            accepted += 1
+            #expect(throws: Never.self) { try YAML.parse(YAML.text(value)) }
         }
+        #expect((1..<3000).contains(accepted), "both outcomes must occur")
     }
 }

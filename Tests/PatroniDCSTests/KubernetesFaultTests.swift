@@ -225,7 +225,10 @@ import Testing
 
     @Test func whoChangesOverToALeaseRespectsTheOlderLockAndIsRespectedByIt() async throws {
         let bench = try await StoreBench(.leaseAndEndpoints)
-        guard case .kubernetes(var old) = bench.settings else { return }
+        guard case .kubernetes(var old) = bench.settings else {
+            Issue.record("the bench does not use Kubernetes")
+            return
+        }
         old.leaderObject = .auto
         old.olderLock = nil
         var new = old

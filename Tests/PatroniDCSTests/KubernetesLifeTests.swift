@@ -63,9 +63,10 @@ import Testing
         #expect(isGone(1051))
     }
 
-    @Test func `a member leaves the cluster when Kubernetes has given its pod up`() async throws {
+    @Test(.enabled(if: !KubernetesBench.isReal, "needs the test server"))
+    func `a member leaves the cluster when Kubernetes has given its pod up`() async throws {
         let bench = try await StoreBench(.configMaps)
-        guard let server = bench.kubernetes?.server else { return }
+        let server = try #require(bench.kubernetes?.server)
         let (a, b) = (try await bench.store("a", ttl: .seconds(1)), try await bench.store("b"))
         for store in [a, b] {
             #expect(await store.publishMember(["state": "running", "role": "replica"], by: bench.soon()).isWritten)
@@ -79,9 +80,10 @@ import Testing
         await a.close()
     }
 
-    @Test func `a busy server's renewal succeeds in time though it asks for patience`() async throws {
+    @Test(.enabled(if: !KubernetesBench.isReal, "needs the test server"))
+    func `a busy server's renewal succeeds in time though it asks for patience`() async throws {
         let bench = try await StoreBench(.configMaps)
-        guard let server = bench.kubernetes?.server else { return }
+        let server = try #require(bench.kubernetes?.server)
         let a = try await bench.store("a")
         _ = try await a.readCluster(by: bench.soon())
         #expect(await a.acquireLeader(by: bench.soon()).isHeld)

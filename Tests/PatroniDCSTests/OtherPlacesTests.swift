@@ -78,7 +78,10 @@ import Testing
         let store = try await bench.store("a")
         #expect(await store.writeInitialize(identifier, by: bench.soon()).isWritten)
         await store.close()
-        guard case .kubernetes(var settings) = bench.settings else { return }
+        guard case .kubernetes(var settings) = bench.settings else {
+            Issue.record("the bench does not use Kubernetes")
+            return
+        }
         settings.usesEndpoints = false
         #expect(try await found(look(bench, configuration(bench, .kubernetes(settings)))) == [.otherObjects])
     }

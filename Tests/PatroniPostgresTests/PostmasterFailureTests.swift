@@ -39,10 +39,9 @@ import Testing
         }
     }
 
-    @Test func `a key that others may read is told with the mode that it needs`() async throws {
+    @Test(.enabled(if: InstalledServer.version >= 15, "older servers report it only on standard error"))
+    func `a key that others may read is told with the mode that it needs`() async throws {
         try await withServer { server in
-            // Older servers tell it only to the agent's standard error.
-            guard let version = DataDirectoryVersion.read(server.data), version >= 15 else { return }
             let (key, certificate) = (server.directory + "/key", server.directory + "/certificate")
             let made = try await server.programs.run(
                 "openssl",

@@ -33,7 +33,9 @@ struct Manifest: Sendable, CustomTestStringConvertible {
     }
 
     static func read(below folder: String) -> [SourceFile] {
-        SourceTree.files(below: folder) { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") }
+        let files = SourceTree.files(below: folder) { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") }
+        #expect(!files.isEmpty, "\(folder) has no manifests, so tests of them would pass vacuously")
+        return files
     }
 
     private static func documents(_ text: String) throws -> [JSON] {

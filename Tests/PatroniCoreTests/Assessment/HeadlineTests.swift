@@ -20,20 +20,21 @@ import Testing
     }
 
     @Test func `writes are said to work only after one got through`() {
-        for scene in Scene.all.flatMap(\.scenes) {
-            let (facts, headline) = (scene.facts, Assessment(scene.facts).headline)
-            guard headline.says.contains("Writes work") else { continue }
-            #expect(facts.answers.values.contains { $0.writes?.outcome == .written }, "\(scene.name)")
+        let scenes = Scene.all.flatMap(\.scenes).filter { Assessment($0.facts).headline.says.contains("Writes work") }
+        #expect(!scenes.isEmpty)
+        for scene in scenes {
+            #expect(scene.facts.answers.values.contains { $0.writes?.outcome == .written }, "\(scene.name)")
         }
     }
 
     @Test func `waiting is the advice only while a member can take over`() {
-        for scene in Scene.all.flatMap(\.scenes) {
-            let assessment = Assessment(scene.facts)
-            guard assessment.headline.todo.hasPrefix("Wait"), assessment.headline.todo.contains("takes over") else {
-                continue
-            }
-            #expect(assessment.members.contains { !$0.leads && !$0.isSilent }, "\(scene.name)")
+        let scenes = Scene.all.flatMap(\.scenes).filter { scene in
+            let advice = Assessment(scene.facts).headline.todo
+            return advice.hasPrefix("Wait") && advice.contains("takes over")
+        }
+        #expect(!scenes.isEmpty)
+        for scene in scenes {
+            #expect(Assessment(scene.facts).members.contains { !$0.leads && !$0.isSilent }, "\(scene.name)")
         }
     }
 

@@ -231,7 +231,8 @@ extension TurnRecord {
         let line = try TurnRecord.of(now, memory).entry.line()
         #expect(!line.contains("hunter2"))
         #expect(line.contains("elsewhere"))
-        #expect(try FlightEntry(line: line).turn?.replay() == nil)
+        let turn = try #require(try FlightEntry(line: line).turn)
+        #expect(turn.replay() == nil)
     }
 }
 

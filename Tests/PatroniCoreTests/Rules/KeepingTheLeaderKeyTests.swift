@@ -115,7 +115,9 @@ import Testing
     @Test(arguments: rows) func row(_ row: Row) { row.check() }
 
     @Test func `nothing happens before the renewal`() {
-        for row in EveryRule.rows where row.now.holdsKey && row.now.isUndisturbed {
+        let rows = EveryRule.rows.filter { $0.now.holdsKey && $0.now.isUndisturbed }
+        #expect(rows.count > 20)
+        for row in rows {
             // The lock of another agent with the same name must not be renewed.
             if row.now.nameConflict != nil { continue }
             let first = row.transcript().path.first

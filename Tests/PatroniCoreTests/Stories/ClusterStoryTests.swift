@@ -41,10 +41,10 @@ import Testing
         #expect(jobs == [], "a clean hand-over needs no rewind")
     }
 
-    @Test(arguments: ["alpha", "beta", "gamma"] as [MemberName])
-    func `a switchover to a candidate goes to the candidate`(_ candidate: MemberName) {
+    @Test(arguments: 0..<2) func `a switchover to a candidate goes to the candidate`(_ replica: Int) throws {
         var cluster = Self.formed()
-        guard let old = cluster.leader, old != candidate else { return }
+        let old = try #require(cluster.leader)
+        let candidate = (["alpha", "beta", "gamma"] as [MemberName]).filter { $0 != old }[replica]
         cluster.change { $0.failover = FailoverRequest(leader: old, candidate: candidate) }
         cluster.run(.seconds(15)) { $0.isHealthy && $0.leader == candidate }
         Self.expectHealthy(cluster)

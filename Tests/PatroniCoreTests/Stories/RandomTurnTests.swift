@@ -4,6 +4,7 @@ import Testing
 
 @testable import PatroniClusterModel
 @testable import PatroniHA
+@testable import PatroniSupport
 
 @Suite("Random turns") struct RandomTurnTests {
     struct Case {
@@ -32,15 +33,32 @@ import Testing
         var told: String { "seed \(seed): \(seen.path.joined(separator: ", ")) in \(now), \(memory)" }
     }
 
-    /// Runs `check` on many seeds; a failing one says which.
-    static func always(_ what: Comment, _ count: UInt64 = 4000, _ check: (Case) -> Bool?) {
+    /// Returns why the property does not hold for the seeds `1...count`, or nil if it holds. `check` returns nil for a case that
+    /// does not meet the property's premise. A property whose premise never occurs is untested, so it does not hold.
+    static func refutation(in count: UInt64, _ check: (Case) throws -> Bool?) rethrows -> String? {
+        var hasPremiseOccurred = false
         for seed in 1...count {
             let one = Case(seed)
-            if check(one) == false {
-                Issue.record("\(what): \(one.told)")
-                return
-            }
+            guard let holds = try check(one) else { continue }
+            if !holds { return one.told }
+            hasPremiseOccurred = true
         }
+        return hasPremiseOccurred ? nil : "the premise never occurred in \(count) seeds"
+    }
+
+    static func always(
+        _ what: Comment, _ count: UInt64 = 4000, sourceLocation: SourceLocation = #_sourceLocation,
+        _ check: (Case) throws -> Bool?
+    ) rethrows {
+        if let refutation = try refutation(in: count, check) {
+            Issue.record("\(what): \(refutation)", sourceLocation: sourceLocation)
+        }
+    }
+
+    @Test func `a property fails if it is violated or if its premise never occurs`() {
+        #expect(Self.refutation(in: 3) { _ in nil } == "the premise never occurred in 3 seeds")
+        #expect(Self.refutation(in: 3) { $0.seed != 2 }?.hasPrefix("seed 2:") == true)
+        #expect(Self.refutation(in: 3) { $0.seed == 2 ? true : nil } == nil)
     }
 
     @Test func `every turn ends, by a rule`() {
@@ -86,16 +104,16 @@ import Testing
             for job in one.seen.jobs {
                 switch job {
                 case .bootstrap, .bootstrapStandbyLeader, .clone:
-                    if one.now.directory != .empty || one.now.server != .stopped { return false }
+                    return one.now.directory == .empty && one.now.server == .stopped
                 case .reinitialize:
                     let may =
                         one.now.settings.removeDataDirectoryOnDivergedTimelines
                         || one.now.settings.removeDataDirectoryOnRewindFailure
-                    if !may || one.isPaused && one.memory.role != .demoted { return false }
+                    return may && (!one.isPaused || one.memory.role == .demoted)
                 default: break
                 }
             }
-            return true
+            return nil
         }
     }
 
@@ -103,7 +121,7 @@ import Testing
         Self.always("two jobs at a time") { one in
             guard one.seen.jobs.count <= 1 else { return false }
             let mayBegin = one.now.job == nil || one.seen.deeds.contains(.cancelJob)
-            return one.seen.jobs.isEmpty || mayBegin
+            return one.seen.jobs.isEmpty ? nil : mayBegin
         }
     }
 
@@ -131,7 +149,7 @@ import Testing
 
     @Test func `a standby cluster gets no primary of its own`() {
         Self.always("a primary in a standby cluster", 12_000) { one in
-            guard one.now.settings.isStandbyCluster else { return nil }
+            guard one.now.settings.isStandbyCluster, !one.seen.jobs.isEmpty else { return nil }
             return one.seen.jobs.allSatisfy { job in
                 switch job {
                 case .bootstrap, .promote: false
@@ -145,7 +163,7 @@ import Testing
 
     @Test func `only a standby cluster follows a remote`() {
         Self.always("a remote without a standby cluster", 12_000) { one in
-            guard !one.now.settings.isStandbyCluster else { return nil }
+            guard !one.now.settings.isStandbyCluster, !one.seen.jobs.isEmpty else { return nil }
             return one.seen.jobs.allSatisfy { job in
                 switch job {
                 case .bootstrapStandbyLeader, .start(.standbyLeader), .start(.standby(.remote)),
@@ -168,7 +186,7 @@ import Testing
 
     @Test func `paused means hands off`() {
         Self.always("not hands off", 12_000) { one in
-            guard one.isPaused, one.memory.bootstrap == .notOurs else { return nil }
+            guard one.isPaused, one.memory.bootstrap == .notOurs, !one.seen.jobs.isEmpty else { return nil }
             let request = one.cluster?.failover
             return one.seen.jobs.allSatisfy { job in
                 switch job {
@@ -184,11 +202,13 @@ import Testing
         }
     }
 
-    @Test func `a decision survives being written down and read again`() {
-        Self.always("a turn is a value", 500) { one in
-            var copy = Turn(one.now, one.memory)
-            var again = copy
-            return copy.next() == again.next() && copy.hashValue == again.hashValue
+    @Test func `a decision survives being written down and read again`() throws {
+        try Self.always("the decoded inputs must give the same decisions", 500) { one in
+            let observation = try JSON.parse(JSON(encoding: one.now).text()).decoded(Observation.self)
+            let memory = try JSON.parse(JSON(encoding: one.memory).text()).decoded(Memory.self)
+            let decisions = try JSON.parse(JSON(encoding: one.seen.decisions).text()).decoded([Decision].self)
+            return observation == one.now && memory == one.memory
+                && decisions == Transcript.of(observation, memory, one.world).decisions
         }
     }
 }

@@ -71,18 +71,22 @@ extension QuorumState {
     }
 
     @Test func `no step forgets a commit that was acknowledged before it`() {
+        var commits = 0
         Small.states { state in
             guard state.isSafe else { return }
             let transition = state.next()
             guard case .publish(let voters, let quorum) = transition else { return }
             for holders in Small.all
             where state.mayHave(holders) && QuorumState.keeps(holders, state.voters, state.quorum) {
+                commits += 1
                 #expect(QuorumState.keeps(holders, voters, quorum), "\(state) -> \(transition), held by \(holders)")
             }
         }
+        #expect(commits > 0, "the premise never occurred")
     }
 
     @Test func `a promise that PostgreSQL does not keep is taken back to what is sure`() {
+        var commits = 0
         Small.states { state in
             guard !state.isSafe else { return }
             guard case .reset(let voters, let quorum) = state.next() else {
@@ -91,9 +95,11 @@ extension QuorumState {
             }
             #expect(state.after(state.next()).isSafe)
             for holders in Small.all where state.mayHave(holders) {
+                commits += 1
                 #expect(QuorumState.keeps(holders, voters, quorum), "\(state), held by \(holders)")
             }
         }
+        #expect(commits > 0, "the premise never occurred")
     }
 
     @Test func `from everywhere a few steps lead to where it should be`() {
@@ -112,6 +118,7 @@ extension QuorumState {
     }
 
     @Test func `the new primary's first state is safe, for old commits and for its own`() {
+        var commits = 0
         Small.states { state in
             guard state.isSafe, state.active.isEmpty, state.wanted == 1 else { return }
             let old = SyncState(
@@ -129,10 +136,12 @@ extension QuorumState {
                 where QuorumState.keeps(holders, state.voters, state.quorum)
                     && (holders.contains(winner) || winner == "l" || !state.voters.contains(winner))
                 {
+                    commits += 1
                     #expect(QuorumState.keeps(holders, voters, takeover.sync.quorum), "\(old) -> \(takeover)")
                 }
             }
         }
+        #expect(commits > 0, "the premise never occurred")
     }
 
     // MARK: single steps, as the specification tells them

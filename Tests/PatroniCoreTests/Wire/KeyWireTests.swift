@@ -183,7 +183,8 @@ import Testing
         #expect(Self.answer(#"{"role":"replica","wal":{"received_location":5}}"#)?.position == LSN(5))
     }
 
-    @Test func `a member without PostgreSQL has no position`() {
-        #expect(Self.answer(#"{"state":"stopped","role":"demoted"}"#)?.position == nil)
+    @Test func `a member without PostgreSQL has no position`() throws {
+        let answer = try #require(Self.answer(#"{"state":"stopped","role":"demoted"}"#))
+        #expect(answer.position == nil)
     }
 }

@@ -85,10 +85,14 @@ import Testing
     @Test func `any bytes at all end in a value or an error`() {
         var random = SeededRandom(seed: 4)
         let alphabet = Array(#"{}[]",:\u0123456789abcdeftrnl-+.E "#.utf8) + [0, 0x80, 0xC3, 0xFF]
+        var accepted = 0
         for _ in 0..<20_000 {
             let bytes = (0..<random.number(0...24)).map { _ in random.pick(alphabet) }
-            if let value = try? JSON.parse(bytes) { #expect((try? JSON.parse(value.text())) == value) }
+            guard let value = try? JSON.parse(bytes) else { continue }
+            accepted += 1
+            #expect((try? JSON.parse(value.text())) == value)
         }
+        #expect((1..<20_000).contains(accepted), "both outcomes must occur")
     }
 }
 
