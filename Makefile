@@ -85,7 +85,7 @@ simulator: ## optimised build of the simulator
 
 simulate: simulator ## whole clusters in virtual time, as many as fit into some minutes (BUDGET=4m), as CI does
 	$(SIMULATOR) run --once-failed --jobs 2
-	$(SIMULATOR) mutations --known docs/simulator.md --for 3m --jobs 2
+	$(SIMULATOR) mutations --known docs/dev/simulator.md --for 3m --jobs 2
 	$(SIMULATOR) run --for $(BUDGET) --histories 4000 --jobs 2
 	$(SIMULATOR) run --for 30s --histories 500 --mode successors --jobs 2
 	$(SIMULATOR) run --for 30s --histories 400 --mode incidents --jobs 2
@@ -99,8 +99,8 @@ histories: simulator ## the long evidence: HISTORIES=20000 from seed FIRST=10000
 	$(SIMULATOR) run --once-failed --jobs 2
 	$(SIMULATOR) run --histories $(HISTORIES) --from $${FIRST:-10000001} --mode $${MODE:-brief} --jobs 2
 
-mutations: simulator ## looks for the first seed that shows each deliberate mistake, and writes them into docs/simulator.md
-	$(SIMULATOR) mutations --jobs 2 --write docs/simulator.md
+mutations: simulator ## looks for the first seed that shows each deliberate mistake, and writes them into docs/dev/simulator.md
+	$(SIMULATOR) mutations --jobs 2 --write docs/dev/simulator.md
 
 model: ## check the models of the failover, and that each deliberate mistake is found (needs Java; LARGE=1: for long)
 	@scripts/model
@@ -147,10 +147,10 @@ image: release ## the container image `patroni`, from dist/ (IMAGE_BUILDER=podma
 charts: ## render the Helm chart for the tests (needs helm, or pip install helm-python-sdk)
 	scripts/render-charts
 
-conformance: release ## Patroni's acceptance suite against dist/ on every store (root; docs/conformance.md)
+conformance: release ## Patroni's acceptance suite against dist/ on every store (root; docs/dev/conformance.md)
 	@scripts/conformance
 
-differential: release ## the same questions to Patroni and to dist/ (root; docs/conformance.md)
+differential: release ## the same questions to Patroni and to dist/ (root; docs/dev/conformance.md)
 	@scripts/differential
 
 bench: release ## everyday operations beside Patroni (docs/performance.md)

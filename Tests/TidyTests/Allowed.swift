@@ -28,8 +28,8 @@ enum Allowed {
 
     /// File → why it says the old name of the primary in other ways than the quotations below.
     static let oldRoleName: [String: String] = [
-        "docs/conformance-ids.tsv": "names of facts about old spellings",
-        "docs/conformance-facts.md": "written from conformance-ids.tsv",
+        "docs/dev/conformance-ids.tsv": "names of facts about old spellings",
+        "docs/dev/conformance-facts.md": "written from conformance-ids.tsv",
         "Tests/PatroniDCSTests/ConsulAgent.swift": "Consul's own name of a token",
     ]
 

@@ -3,9 +3,9 @@
 import Testing
 
 @Suite("Spec IDs") struct ConformanceTests {
-    /// Every ID with its item: `docs/conformance-ids.tsv`.
+    /// Every ID with its item: `docs/dev/conformance-ids.tsv`.
     static let known: Set<String> = Set(
-        (SourceTree.file("docs/conformance-ids.tsv")?.lines ?? []).compactMap { line in
+        (SourceTree.file("docs/dev/conformance-ids.tsv")?.lines ?? []).compactMap { line in
             line.split(separator: "\t").first.map(String.init)
         })
 
@@ -48,7 +48,7 @@ import Testing
 
     /// The rows of the table.
     private static func states() throws -> [(id: String, state: String)] {
-        let table = try #require(SourceTree.file("docs/conformance-facts.md"), "run make docs").lines
+        let table = try #require(SourceTree.file("docs/dev/conformance-facts.md"), "run make docs").lines
         return table.compactMap { line in
             // A bar that is no border has a backslash before it.
             let cells = line.replacing("\\|", with: "/").split(separator: "|").map { $0.trimmed }

@@ -35,7 +35,7 @@ import Testing
         let loader = ConfigurationLoader(path: nil, environment: ["PATRONI_CONFIGURATION": String(page[begin..<end])])
         let loaded = try loader.load()
         let configuration = try AgentConfiguration(local: loaded.values)
-        #expect(configuration.scope == "batman")
+        #expect(configuration.scope == "shop")
         #expect(configuration.bootstrap?.initdb.isEmpty == false)
     }
 

@@ -1,4 +1,4 @@
-"""Real clusters for the scripts, harnesses and example tests. Standard library only; docs/testing.md lists the modules."""
+"""Real clusters for the scripts, harnesses and example tests. Standard library only; docs/dev/testing.md lists the modules."""
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
