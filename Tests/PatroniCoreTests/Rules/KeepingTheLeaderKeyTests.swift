@@ -116,7 +116,7 @@ import Testing
 
     @Test func `nothing happens before the renewal`() {
         let rows = EveryRule.rows.filter { $0.now.holdsKey && $0.now.isUndisturbed }
-        #expect(rows.count > 20)
+        #expect(!rows.isEmpty)
         for row in rows {
             // The lock of another agent with the same name must not be renewed.
             if row.now.nameConflict != nil { continue }

@@ -94,6 +94,12 @@ import Testing
 
     @Test func `a cluster is created only by whom the store has chosen`() {
         Self.always("bootstrap without a claim") { one in
+            // A random member is practically never ready to bootstrap, so every second one gets an empty data directory.
+            var one = one
+            if one.seed.isMultiple(of: 2) {
+                (one.now.directory, one.now.server, one.now.job) = (.empty, .stopped, nil)
+                one.seen = .of(one.now, one.memory, one.world)
+            }
             guard one.seen.jobs.contains(.bootstrap) else { return nil }
             return one.seen.turn.facts.claim?.isWritten == true && one.cluster?.initialize == .absent
         }
