@@ -97,15 +97,15 @@ private final class HeardNodes: CitusNodeTable {
         func notice(_ leader: MemberName) -> CitusNotice {
             CitusNotice(.beforeDemote, group: 1, leader: leader, patience: .seconds(30), cooldown: .seconds(10))
         }
-        await alpha.agent.take(notice("w0"))
+        await alpha.agent.handleCitusNotice(notice("w0"))
         #expect(nodes.heard.isEmpty)
         try await rig.running(alpha) {
             try await rig.eventually("the nodes are compared") {
                 nodes.heard == ["0: 127.0.0.1:1 + []; 1: h:10 + [h:11]"]
             }
             #expect(alpha.status.current.neighbours.count == 4)
-            await alpha.agent.take(notice("w1"))
-            await alpha.agent.take(notice("w0"))
+            await alpha.agent.handleCitusNotice(notice("w1"))
+            await alpha.agent.handleCitusNotice(notice("w0"))
             try await rig.eventually("it is taken") { nodes.heard.contains("before_demote h:10") }
             #expect(!nodes.heard.contains("before_demote h:11"))
             #expect(rig.world.told.isEmpty)

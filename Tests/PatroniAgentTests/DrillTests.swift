@@ -13,8 +13,8 @@ import Testing
         await alpha.server.place(.primary, control: .inProduction)
         try await rig.running(alpha, beta) {
             try await rig.settled(alpha, beta)
-            #expect(await beta.agent.playDead() == "this member is not the primary")
-            #expect(await alpha.agent.playDead() == nil)
+            #expect(await beta.agent.startDrill() == "this member is not the primary")
+            #expect(await alpha.agent.startDrill() == nil)
             #expect(await alpha.server.kind != .primary)
             #expect(try await rig.leader == "alpha", "nobody gives the key away in a crash")
             try await rig.eventually("beta leads") { try await rig.cluster().member("beta")?.role == .primary }
@@ -30,7 +30,7 @@ import Testing
         await alpha.server.place(.primary, control: .inProduction)
         try await rig.running(alpha) {
             try await rig.eventually("alpha leads") { try await rig.cluster().member("alpha")?.role == .primary }
-            #expect(await alpha.agent.playDead() == nil)
+            #expect(await alpha.agent.startDrill() == nil)
             try await rig.eventually("alpha is a primary again") { await alpha.server.kind == .primary }
         }
     }

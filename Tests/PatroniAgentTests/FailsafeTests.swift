@@ -37,7 +37,7 @@ import Testing
             alpha.store.line = .silent
             beta.store.line = .silent
             try await rig.eventually("alpha goes on in failsafe mode") {
-                await alpha.agent.journal.lastReason == .continuingInFailsafe
+                await alpha.probe.lastReason == .continuingInFailsafe
             }
             try await rig.eventually("both say so") {
                 [alpha, beta].allSatisfy { $0.status.current.isFailsafeActive(at: rig.time.now) }
@@ -76,7 +76,7 @@ import Testing
                 }
                 await rig.time.sleep(until: rig.time.now + .milliseconds(500))
             }
-            #expect(await beta.agent.journal.lastReason == .following(leader: "alpha"))
+            #expect(await beta.probe.lastReason == .following(leader: "alpha"))
             rig.world.cutOff("beta")
             try await rig.eventually("beta takes over") { await beta.server.kind == .primary }
             let stopped = try #require(await alpha.server.primaryUntil)
@@ -89,7 +89,7 @@ import Testing
         try await inFailsafeMode { rig, alpha, _ in
             alpha.store.line = .losesLeaderAnswers
             try await rig.eventually("alpha goes on in failsafe mode") {
-                await alpha.agent.journal.lastReason == .continuingInFailsafe
+                await alpha.probe.lastReason == .continuingInFailsafe
             }
             await rig.time.sleep(until: rig.time.now + .seconds(30))
             #expect(await alpha.server.primaryUntil == nil)
@@ -99,7 +99,7 @@ import Testing
     @Test func `one member can't be reached: the primary stops before its lease ends`() async throws {
         try await inFailsafeMode { rig, alpha, beta in
             rig.world.cutOff("beta")
-            guard case .held(let until) = await alpha.agent.lease.claim else { throw RigFailure(text: "no lease") }
+            guard case .held(let until) = await alpha.probe.lease.claim else { throw RigFailure(text: "no lease") }
             alpha.store.line = .silent
             beta.store.line = .silent
             try await rig.eventually("alpha stops") { await alpha.server.primaryUntil != nil }
@@ -116,28 +116,24 @@ import Testing
         let notice = FailsafeNotice(
             name: "alpha", connectionURL: "postgres://a:1/postgres", apiURL: "http://a:1/patroni")
         beta.store.line = .slow(.seconds(2))
-        async let request = beta.agent.perform(.acquireLeaderKey, because: .healthiest)
+        async let request = beta.probe.perform(.acquireLeaderKey, because: .healthiest)
         await rig.time.sleep(until: rig.time.now + .milliseconds(500))
-        #expect(await beta.agent.takeFailsafe(notice) == .refused(.leadsItself))
+        #expect(await beta.agent.handleFailsafe(notice) == .refused(.leadsItself))
         guard case .leaderKey(_, .held, _) = await request else { throw RigFailure(text: "the key was free") }
-        #expect(await beta.agent.takeFailsafe(notice) == .refused(.leadsItself))
+        #expect(await beta.agent.handleFailsafe(notice) == .refused(.leadsItself))
         beta.store.line = .healthy
-        await beta.agent.releaseKey(position: nil)
-        await beta.agent.set { agent in
-            // This member has forgotten that it led.
-            agent.contact.failsafe = FailsafeMemory(startedAt: agent.contact.failsafe.startedAt)
-        }
+        await beta.probe.releaseLock()
 
-        guard case .accepted(_, for: let time) = await beta.agent.takeFailsafe(notice) else {
+        guard case .accepted(_, for: let time) = await beta.agent.handleFailsafe(notice) else {
             throw RigFailure(text: "there was no reason to refuse")
         }
         #expect(time == .seconds(20))
         #expect(
-            await beta.agent.perform(.acquireLeaderKey, because: .healthiest)
+            await beta.probe.perform(.acquireLeaderKey, because: .healthiest)
                 == .leaderKey(.acquireLeaderKey, .lostTo("alpha"), .none))
         #expect(try await rig.leader == nil, "nothing was asked of the store")
         let other = FailsafeNotice(name: "gamma", connectionURL: nil, apiURL: nil)
-        #expect(await beta.agent.takeFailsafe(other) == .refused(.otherLeader("alpha")))
+        #expect(await beta.agent.handleFailsafe(other) == .refused(.otherLeader("alpha")))
         await beta.store.close()
     }
 }

@@ -14,7 +14,7 @@ import Testing
 @Suite(.fewAtATime) struct FirstContactTests {
     /// The agent that comes after a member's first one, which was killed.
     private func successor(of member: RigMember, in rig: Rig) async -> Agent {
-        let next = Agent(parts: member.agent.parts, configuration: await member.agent.configuration)
+        let next = Agent(ports: member.agent.ports, configuration: await member.agent.configuration)
         rig.world.add(next, as: member.server.name)
         return next
     }
@@ -40,13 +40,13 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.primary, control: .inProduction)
-        for _ in 1...3 { _ = await alpha.agent.turn() }
-        guard case .held(let end) = await alpha.agent.lease.claim else { throw RigFailure(text: "no lease") }
+        for _ in 1...3 { _ = await alpha.probe.runCycle() }
+        guard case .held(let end) = await alpha.probe.lease.claim else { throw RigFailure(text: "no lease") }
         try await waitForNote(rig, alpha) { $0.until == end }
         alpha.store.line = .silent
         let next = await successor(of: alpha, in: rig)
-        #expect(try await next.firstContact())
-        #expect(await next.lease.claim == .held(until: end))
+        #expect(try await next.connect())
+        #expect(await AgentProbe(next).lease.claim == .held(until: end))
         try await running(next) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
             let stopped = try #require(await alpha.server.primaryUntil)
@@ -65,8 +65,8 @@ import Testing
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.primary, control: .inProduction)
         alpha.store.line = .silent
-        #expect(try await alpha.agent.firstContact())
-        #expect(await alpha.agent.lease.claim == .none)
+        #expect(try await alpha.agent.connect())
+        #expect(await alpha.probe.lease.claim == .none)
         try await running(alpha.agent) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
         }
@@ -79,7 +79,7 @@ import Testing
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.stopped, control: .shutDownInRecovery)
         alpha.store.line = .silent
-        #expect(try await alpha.agent.firstContact())
+        #expect(try await alpha.agent.connect())
         try await running(alpha.agent) {
             try await rig.eventually("it serves readers") { await alpha.server.kind == .standby }
             #expect(alpha.status.current.role == .replica || alpha.status.current.role == .demoted)
@@ -93,22 +93,22 @@ import Testing
         let alpha = try await rig.member("alpha", dcs: #", "failsafe_mode": true"#)
         let beta = try await rig.member("beta")
         await alpha.server.place(.primary, control: .inProduction)
-        for _ in 1...3 { _ = await alpha.agent.turn() }
+        for _ in 1...3 { _ = await alpha.probe.runCycle() }
         try await rig.running(beta) {
             try await rig.eventually("both are in the map, and the next agent would know it") {
-                _ = await alpha.agent.turn()
+                _ = await alpha.probe.runCycle()
                 let circle = await RealHost().keptLease(of: "alpha", in: rig.data("alpha"))?.circle
                 return circle?.keys.sorted() == ["beta"]
             }
             alpha.store.line = .silent
             beta.store.line = .silent
             let next = await successor(of: alpha, in: rig)
-            #expect(try await next.firstContact())
+            #expect(try await next.connect())
             try await running(next) {
-                try await rig.eventually("alpha goes on") { await next.journal.lastReason == .continuingInFailsafe }
+                try await rig.eventually("alpha goes on") { await AgentProbe(next).lastReason == .continuingInFailsafe }
                 // Longer than any lease of before.
                 await rig.time.sleep(until: rig.time.now + .seconds(30))
-                #expect(await next.journal.lastReason == .continuingInFailsafe)
+                #expect(await AgentProbe(next).lastReason == .continuingInFailsafe)
                 #expect(await alpha.server.primaryUntil == nil)
                 alpha.store.line = .healthy
                 beta.store.line = .healthy

@@ -36,7 +36,7 @@ final class HeardGuard: LeaseGuard {
         try await rig.running(alpha, beta) {
             try await rig.settled(alpha, beta)
             try await rig.eventually("there is a limit") { heard.limit != nil }
-            let lease = await alpha.agent.lease
+            let lease = await alpha.probe.lease
             let limit = try #require(heard.limit)
             #expect(limit <= rig.time.now + .seconds(20))
             #expect(lease.isValid(at: limit - .milliseconds(1)))
@@ -55,7 +55,7 @@ final class HeardGuard: LeaseGuard {
         try await rig.running(alpha) {
             try await rig.eventually("alpha leads") { await alpha.server.kind == .primary }
             try await rig.eventually("its lease was renewed") {
-                await alpha.agent.lease.isValid(at: rig.time.now + .seconds(10))
+                await alpha.probe.lease.isValid(at: rig.time.now + .seconds(10))
             }
             #expect(heard.limit == nil)
         }

@@ -12,7 +12,7 @@ import Testing
 
 @Suite(.fewAtATime) struct LeaseTests {
     private func until(_ member: RigMember) async -> Moment? {
-        if case .held(let until) = await member.agent.lease.claim { until } else { nil }
+        if case .held(let until) = await member.probe.lease.claim { until } else { nil }
     }
 
     @Test func `it counts from before the request, however long the answer takes`() async throws {
@@ -22,7 +22,7 @@ import Testing
         // On a crowded machine the store itself may be too slow for the first request.
         try await rig.eventually("the key is alpha's") {
             let began = rig.time.now
-            _ = await alpha.agent.perform(.acquireLeaderKey, because: .healthiest)
+            _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
             guard let end = await until(alpha) else { return false }
             let sent = end - .seconds(20)
             #expect(sent >= began && sent <= rig.time.now - .seconds(3))
@@ -34,10 +34,10 @@ import Testing
     @Test func `a lost answer neither prolongs nor ends it`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        _ = await alpha.agent.perform(.acquireLeaderKey, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
         let first = await until(alpha)
         alpha.store.line = .losesLeaderAnswers
-        guard case .leaderKey(_, .unknown, let lease) = await alpha.agent.perform(.renewLeaderKey, because: .leading)
+        guard case .leaderKey(_, .unknown, let lease) = await alpha.probe.perform(.renewLeaderKey, because: .leading)
         else { throw RigFailure(text: "the answer was not lost") }
         #expect(await until(alpha) == first)
         #expect(lease.isValid(at: rig.time.now))
@@ -47,11 +47,11 @@ import Testing
     @Test func `a lost answer may have shortened it when ttl was lowered`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        await alpha.agent.configure(["ttl": 300])
-        _ = await alpha.agent.perform(.acquireLeaderKey, because: .healthiest)
-        await alpha.agent.configure(["ttl": 20])
+        await alpha.probe.configure(["ttl": 300])
+        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
+        await alpha.probe.configure(["ttl": 20])
         alpha.store.line = .losesLeaderAnswers
-        _ = await alpha.agent.perform(.renewLeaderKey, because: .leading)
+        _ = await alpha.probe.perform(.renewLeaderKey, because: .leading)
         let end = try #require(await until(alpha))
         #expect(end <= rig.time.now + .seconds(20))
         await alpha.store.close()
@@ -60,14 +60,14 @@ import Testing
     @Test func `a renewal that is under way can't bring back a key that is given away`() async throws {
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
-        _ = await alpha.agent.perform(.acquireLeaderKey, because: .healthiest)
+        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
         alpha.store.line = .slow(.seconds(2))
-        async let renewal = alpha.agent.perform(.renewLeaderKey, because: .leading)
+        async let renewal = alpha.probe.perform(.renewLeaderKey, because: .leading)
         await rig.time.sleep(until: rig.time.now + .milliseconds(500))
         alpha.store.line = .healthy
-        #expect(await alpha.agent.releaseKey(position: nil).isWritten)
+        #expect(await alpha.probe.releaseLock().isWritten)
         #expect(await renewal == .leaderKey(.renewLeaderKey, .lostTo(nil), .none))
-        #expect(await alpha.agent.lease.claim == .none)
+        #expect(await alpha.probe.lease.claim == .none)
         #expect(try await rig.leader == nil)
         #expect(alpha.status.current.leaderUntil == nil)
         await alpha.store.close()
@@ -83,12 +83,12 @@ import Testing
             await Task { await time.sleep(until: end) }.value
             return "no"
         }
-        _ = await alpha.agent.perform(.acquireLeaderKey, because: .healthiest)
-        await alpha.agent.begin(.promote)
-        await alpha.agent.cancelJob()
+        _ = await alpha.probe.perform(.acquireLeaderKey, because: .healthiest)
+        await alpha.probe.start(.promote)
+        await alpha.probe.cancelJob()
         await time.sleep(until: end + .seconds(2))
         #expect(try await rig.leader == "alpha")
-        #expect(await alpha.agent.lease.isValid(at: time.now))
+        #expect(await alpha.probe.lease.isValid(at: time.now))
         await alpha.store.close()
     }
 
@@ -151,25 +151,12 @@ import Testing
             try await rig.settled(alpha, beta)
             await alpha.server.trouble { $0.checkpointHangs = true }
             await rig.ask(FailoverRequest(leader: "alpha", candidate: "beta"))
-            try await rig.eventually("the switchover begins") { await alpha.agent.job?.job.isDemotion == true }
+            try await rig.eventually("the switchover begins") { await alpha.probe.job?.job.isDemotion == true }
             alpha.store.line = .silent
             try await rig.eventually("beta leads") { await beta.server.kind == .primary }
             let stopped = try #require(await alpha.server.primaryUntil)
             let promoted = try #require(await beta.server.primarySince)
             #expect(stopped < promoted)
         }
-    }
-}
-
-extension Agent {
-    /// Puts the agent into a state that takes long to get into.
-    func set(_ change: @Sendable (isolated Agent) -> Void) { change(self) }
-
-    /// As if the store had these settings, too.
-    func configure(_ changes: JSONObject) {
-        var values = configuration.dynamic
-        _ = values.apply(patch: changes)
-        #expect(throws: Never.self) { try configuration.adopt(values) }
-        settings = configuration.cluster
     }
 }

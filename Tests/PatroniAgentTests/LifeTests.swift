@@ -189,12 +189,12 @@ import Testing
         let ends = try await rig.running(alpha) {
             try await rig.eventually("alpha leads") { try await rig.leader == "alpha" }
         }
-        #expect(ends == [.asked])
+        #expect(ends == [.requested])
         #expect(try await rig.leader == nil)
         #expect(await alpha.server.kind == .stopped)
         #expect(alpha.callbacks.heard.last == "on_stop primary")
-        #expect(await alpha.agent.restart(RestartRequest()) == .notDone(Agent.tooLate))
-        #expect(await alpha.agent.reinitialize(force: true, fromLeader: false) == Agent.tooLate)
+        #expect(await alpha.agent.restart(RestartRequest()) == .notDone(RequestQueue.closedMessage))
+        #expect(await alpha.agent.reinitialize(force: true, fromLeader: false) == RequestQueue.closedMessage)
     }
 
     @Test func `a replica that nobody knows is left running, the agent ends (HA-031)`() async throws {
@@ -231,7 +231,7 @@ import Testing
         }
         let stored = TimelineHistory(rows: [row(1, "before", "alpha"), row(2, "later", "beta")])
         var history = TimelineHistory(rows: [row(1, nil, nil), row(2, nil, nil), row(3, now, nil)])
-        history.enrich(from: stored, leader: "gamma", isOurs: true)
+        history.merge(stored, leader: "gamma", beganNewestTimeline: true)
         #expect(history.rows == stored.rows + [row(3, now, "gamma")])
         history.keepNewest(2)
         #expect(history.rows == [row(2, "later", "beta"), row(3, now, "gamma")])

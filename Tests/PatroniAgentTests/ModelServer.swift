@@ -334,13 +334,15 @@ struct ModelPeers: Peers {
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool { world[member.name] != nil }
     func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] {
         var found: [MemberName] = []
-        for member in members where await world.agent(member.name)?.heardLeader == leader { found.append(member.name) }
+        for member in members where await world.agent(member.name)?.responsiveLeader == leader {
+            found.append(member.name)
+        }
         return found
     }
     func heartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatAnswer? {
-        await world.agent(member.name)?.takeHeartbeat(of: leader, on: version)
+        await world.agent(member.name)?.handleHeartbeat(from: leader, version: version)
     }
     func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
     func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
@@ -358,7 +360,7 @@ struct ModelPeers: Peers {
         for name in circle.keys.sorted() {
             var answer = FailsafeReply.Answer.silent("no connection")
             if let agent = world.agent(name) {
-                switch await agent.takeFailsafe(notice) {
+                switch await agent.handleFailsafe(notice) {
                 case .accepted(let position, for: let time): answer = .accepted(position, for: time)
                 case .refused(let refusal): answer = .refused(refusal.text)
                 }

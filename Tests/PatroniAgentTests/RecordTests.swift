@@ -46,7 +46,7 @@ final class HeardRecord: FlightRecording {
             #expect(replay.turns > 3)
         }
         #expect(first.all.first?.event == .started(version: PatroniVersion.text))
-        let log = await beta.agent.journal.flight
+        let log = await beta.agent.flightLog
         let takeover = log.stories.last { $0.isTakeover }
         let story = try #require(takeover)
         #expect(story.title == "beta became the leader after alpha")
@@ -56,7 +56,7 @@ final class HeardRecord: FlightRecording {
         ] {
             #expect(text.contains(part), "\(part) is missing in:\n\(text)")
         }
-        let change = await alpha.agent.journal.flight.stories.last { $0.isLeaderChange }
+        let change = await alpha.agent.flightLog.stories.last { $0.isLeaderChange }
         let former = try #require(change)
         #expect(former.title == "alpha led before and follows beta now")
         #expect(former.lines.contains { $0.text == "gave the leader key away" })
@@ -74,12 +74,12 @@ final class HeardRecord: FlightRecording {
             // Alpha, too: a primary that does not know of it ends with its lease.
             for member in [alpha, beta] {
                 try await rig.eventually("everybody has seen that it is paused") {
-                    await member.agent.settings.isPaused
+                    await member.probe.settings.isPaused
                 }
             }
             alpha.store.line = .silent
             try await rig.eventually("beta explains itself", within: .seconds(60)) {
-                let report = await beta.agent.journal.flight.currentElection
+                let report = await beta.agent.flightLog.currentElection
                 return report?["beta"] == .paused && report?["alpha"] == .primaryWithoutKey
             }
             await rig.time.sleep(until: rig.time.now + .seconds(10))

@@ -22,6 +22,24 @@ struct RigMember: Sendable {
     let store: UnreliableStore
     let callbacks: HeardCallbacks
     let status: StatusHolder
+
+    var probe: AgentProbe { AgentProbe(agent) }
+}
+
+/// The ports and the configuration of a member.
+struct RigNode: Sendable {
+    let ports: AgentPorts
+    let configuration: ConfigurationKeeper
+    let server: ModelServer
+    let store: UnreliableStore
+    let callbacks: HeardCallbacks
+
+    /// Creates the member's components without an agent. They run on the caller's actor.
+    func components(leaseGuard: any LeaseGuard = Unguarded()) -> LoopComponents {
+        var ports = ports
+        ports.leaseGuard = leaseGuard
+        return LoopComponents(ports: ports, configuration: configuration, wakeUp: WakeUpSignal())
+    }
 }
 
 final class Rig: Sendable {
@@ -76,7 +94,23 @@ final class Rig: Sendable {
         _ name: MemberName, dcs: String = "", bootstrap: String = "", recorder: any FlightRecording = NoFlightRecord(),
         leaseGuard: any LeaseGuard = Unguarded(), citus: CitusPart? = nil, notifier: (any Notifier)? = nil
     ) async throws -> RigMember {
-        let loader = Self.loader(name, directory, dcs: dcs, bootstrap: bootstrap, notifies: notifier != nil)
+        let node = try await node(name, dcs: dcs, bootstrap: bootstrap, notifies: notifier != nil)
+        var ports = node.ports
+        ports.recorder = recorder
+        ports.leaseGuard = leaseGuard
+        ports.citus = citus
+        if let notifier { ports.notifier = notifier }
+        let agent = Agent(ports: ports, configuration: node.configuration)
+        world.add(agent, as: name)
+        return RigMember(
+            agent: agent, server: node.server, store: node.store, callbacks: node.callbacks, status: ports.status)
+    }
+
+    /// Creates the ports and the configuration of a member, without an agent.
+    func node(_ name: MemberName, dcs: String = "", bootstrap: String = "", notifies: Bool = false) async throws
+        -> RigNode
+    {
+        let loader = Self.loader(name, directory, dcs: dcs, bootstrap: bootstrap, notifies: notifies)
         mkdir(data(name), 0o700)
         let keeper = try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here)
         let server = ModelServer(name, world)
@@ -89,19 +123,11 @@ final class Rig: Sendable {
         let callbacks = HeardCallbacks()
         let status = StatusHolder(
             StatusSnapshot(name: name, scope: "model", version: "0", serverSeen: time.now, nextTurn: time.now))
-        var parts = Agent.Parts(
-            time: time, store: store, server: ManagedServer(server), members: ModelPeers(world: world),
+        let ports = AgentPorts(
+            time: time, dcs: store, server: ManagedServer(server), peers: ModelPeers(world: world),
             callbacks: callbacks,
             logger: Self.logger, status: status, host: RealHost())
-        parts.recorder = recorder
-        parts.leaseGuard = leaseGuard
-        parts.citus = citus
-        if let notifier { parts.notifier = notifier }
-        let agent = Agent(parts: parts, configuration: keeper)
-        world.add(agent, as: name)
-        return RigMember(
-            agent: agent, server: server, store: store, callbacks: callbacks,
-            status: status)
+        return RigNode(ports: ports, configuration: keeper, server: server, store: store, callbacks: callbacks)
     }
 
     func cluster() async throws -> Cluster { try await viewer.readCluster(by: time.now + .seconds(20)) }
@@ -139,8 +165,8 @@ final class Rig: Sendable {
 
     /// Runs the members' agents while `body` lasts, then ends them.
     @discardableResult
-    func running(_ members: RigMember..., body: () async throws -> Void) async throws -> [AgentEnd] {
-        var tasks: [Task<AgentEnd, Never>] = []
+    func running(_ members: RigMember..., body: () async throws -> Void) async throws -> [AgentExit] {
+        var tasks: [Task<AgentExit, Never>] = []
         for member in members {
             // The first one makes the cluster, so that no other does.
             if !tasks.isEmpty {
@@ -155,7 +181,7 @@ final class Rig: Sendable {
             await member.server.trouble { $0 = Troubles() }
             await member.agent.requestShutdown()
         }
-        var ends: [AgentEnd] = []
+        var ends: [AgentExit] = []
         for task in tasks { ends.append(await task.value) }
         for member in members { await member.store.close() }
         try result.get()

@@ -40,7 +40,7 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha", dcs: Self.elsewhere)
         let beta = try await rig.member("beta", dcs: Self.elsewhere)
-        var task: Task<AgentEnd, Never>?
+        var task: Task<AgentExit, Never>?
         try await rig.running(alpha) {
             try await rig.eventually("alpha leads") { try await rig.leader == "alpha" }
             task = Task { await beta.agent.run() }

@@ -17,8 +17,10 @@ import Testing
         #expect(await write([], alpha, over: nil).isWritten)
         var cluster = try await rig.cluster()
         cluster.members = [Member(name: "alpha"), Member(name: "beta"), Member(name: "gamma")]
-        await alpha.agent.configure(["synchronous_mode": true])
-        await alpha.agent.set { [cluster] agent in agent.storeSight.see(cluster, at: agent.parts.time.wallTime) }
+        await alpha.probe.configure(["synchronous_mode": true])
+        await alpha.agent.withComponents { [cluster] _, loop in
+            loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
+        }
         return alpha
     }
 
@@ -31,7 +33,7 @@ import Testing
         let rig = try await Rig()
         let alpha = try await leader(of: rig)
         let seen = try #require(await alpha.agent.cluster?.sync.version)
-        await alpha.agent.prepareSynchronousNames()
+        await alpha.probe.prepareForPrimaryStart()
         #expect(await alpha.server.synchronousNames == .managed(nil))
         // It was on its way all the time.
         #expect(await write(["gamma"], alpha, over: seen) == .conflict)
@@ -43,7 +45,7 @@ import Testing
         let rig = try await Rig()
         let alpha = try await leader(of: rig)
         #expect(await write(["gamma"], alpha, over: alpha.agent.cluster?.sync.version).isWritten)
-        await alpha.agent.prepareSynchronousNames()
+        await alpha.probe.prepareForPrimaryStart()
         #expect(await alpha.server.synchronousNames == .managed("gamma"))
         await alpha.store.close()
     }
@@ -68,7 +70,7 @@ import Testing
         let rig = try await Rig()
         let alpha = try await leader(of: rig)
         alpha.store.line = .silent
-        await alpha.agent.prepareSynchronousNames()
+        await alpha.probe.prepareForPrimaryStart()
         #expect(await alpha.server.synchronousNames == .managed("2 (beta,gamma)"))
         alpha.store.line = .healthy
         await alpha.store.close()

@@ -16,20 +16,20 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.primary, control: .inProduction)
-        for _ in 1...3 { _ = await alpha.agent.turn() }
+        for _ in 1...3 { _ = await alpha.probe.runCycle() }
         #expect(try await rig.leader == "alpha")
         await alpha.server.trouble { $0.looksHang = true }
         for _ in 1...2 {
-            guard case .held(let before) = await alpha.agent.lease.claim else { throw RigFailure(text: "no key") }
-            _ = await alpha.agent.turn()
-            guard case .unresponsive = await alpha.agent.look.status else { throw RigFailure(text: "it answered") }
-            guard case .held(let end) = await alpha.agent.lease.claim else { throw RigFailure(text: "the key is lost") }
+            guard case .held(let before) = await alpha.probe.lease.claim else { throw RigFailure(text: "no key") }
+            _ = await alpha.probe.runCycle()
+            guard case .unresponsive = await alpha.probe.serverStatus else { throw RigFailure(text: "it answered") }
+            guard case .held(let end) = await alpha.probe.lease.claim else { throw RigFailure(text: "the key is lost") }
             #expect(end > before)
         }
         await alpha.server.trouble { $0.looksHang = false }
         await rig.time.sleep(until: rig.time.now + .milliseconds(500))
-        _ = await alpha.agent.turn()
-        #expect(await alpha.agent.look.status.isPrimary)
+        _ = await alpha.probe.runCycle()
+        #expect(await alpha.probe.serverStatus.isPrimary)
         await alpha.store.close()
     }
 
@@ -49,14 +49,14 @@ import Testing
         let rig = try await Rig()
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.stopped, control: .shutDown)
-        let start = try #require(await alpha.agent.begin(.start(.standby(.nobody))))
-        try await rig.eventually("the job ends") { await !alpha.agent.jobs.isRunning(1) }
-        #expect(await alpha.agent.job != nil)
-        _ = await alpha.agent.turn()
+        let start = try #require(await alpha.probe.start(.start(.standby(.nobody))))
+        try await rig.eventually("the job ends") { await alpha.probe.uncollectedOutcome != nil }
+        #expect(await alpha.probe.job != nil)
+        _ = await alpha.probe.runCycle()
         let outcome = await start.value(by: rig.time.now + .seconds(20), time: rig.time)
         #expect(outcome == .succeeded, "who asks late hears it all the same")
-        #expect(await alpha.agent.jobs.lastOutcome == nil)
-        #expect(await alpha.agent.job?.job != .start(.standby(.nobody)))
+        #expect(await alpha.probe.uncollectedOutcome == nil)
+        #expect(await alpha.probe.job?.job != .start(.standby(.nobody)))
         await alpha.store.close()
     }
 
@@ -68,17 +68,17 @@ import Testing
             $0.startTakes = .seconds(8)
             $0.ignoresCancellation = true
         }
-        let start = try #require(await alpha.agent.begin(.start(.primary)))
+        let start = try #require(await alpha.probe.start(.start(.primary)))
         let began = rig.time.now
         await rig.time.sleep(until: rig.time.now + .milliseconds(200))
-        await alpha.agent.cancelJob()
+        await alpha.probe.cancelJob()
         #expect(rig.time.now - began < .seconds(8))
         #expect(await start.value(by: rig.time.now + .seconds(20), time: rig.time) == .cancelled)
-        await alpha.agent.begin(.checkDivergence(from: "beta"))
+        await alpha.probe.start(.checkDivergence(from: "beta"))
         await rig.time.sleep(until: began + .seconds(10))
         #expect(await alpha.server.kind == .stopped, "it comes too late to start anything")
         // Its end is not taken for the end of the next one.
-        #expect(await alpha.agent.job?.job == .checkDivergence(from: "beta"))
+        #expect(await alpha.probe.job?.job == .checkDivergence(from: "beta"))
         await alpha.store.close()
     }
 
@@ -119,13 +119,13 @@ import Testing
         let alpha = try await rig.member("alpha")
         await alpha.server.place(.stopped, control: .shutDown)
         await alpha.server.trouble { $0.startTakes = .seconds(2) }
-        #expect(await alpha.agent.schedule(RestartRequest(), at: ScheduledTime(rig.time.wallTime)))
-        #expect(await !alpha.agent.schedule(RestartRequest(), at: ScheduledTime(rig.time.wallTime)))
-        await alpha.agent.begin(.start(.primary))
-        #expect(await alpha.agent.attendToSchedule() == nil)
-        #expect(await alpha.agent.requests.scheduledRestart != nil)
-        #expect(await alpha.agent.unschedule())
-        await alpha.agent.cancelJob()
+        #expect(await alpha.agent.scheduleRestart(RestartRequest(), at: ScheduledTime(rig.time.wallTime)))
+        #expect(await !alpha.agent.scheduleRestart(RestartRequest(), at: ScheduledTime(rig.time.wallTime)))
+        await alpha.probe.start(.start(.primary))
+        #expect(await alpha.probe.handleScheduledRestart() == nil)
+        #expect(await alpha.probe.scheduledRestart != nil)
+        #expect(await alpha.agent.cancelScheduledRestart())
+        await alpha.probe.cancelJob()
         await alpha.store.close()
     }
 
@@ -153,18 +153,18 @@ import Testing
             try await rig.configure(["slots": ["report": ["type": "physical"]]])
             try await rig.eventually("beta knows the slots, and is calm") {
                 let isKnown = await beta.agent.cluster?.hasPermanentSlots == true
-                return await beta.agent.pace.wokenBy == nil && isKnown
+                return await beta.probe.wakeUpCause == nil && isKnown
             }
             let position = LSN(1 << 30)
             #expect(
                 await alpha.store.writeStatus(ClusterStatus(position: position), by: rig.time.now + .seconds(20))
                     .isWritten)
-            try await rig.eventually("it wakes beta") { await beta.agent.pace.wokenBy == .stored }
+            try await rig.eventually("it wakes beta") { await beta.probe.wakeUpCause == .dcs }
         }
     }
 
     @Test func `no wake-up is lost, and none comes from an earlier alarm`() async throws {
-        let wakeUps = WakeUps()
+        let wakeUps = WakeUpSignal()
         let time = SystemTime()
         let far = time.now + .seconds(60)
         for _ in 1...300 {

@@ -27,10 +27,10 @@ import Testing
         try await rig.running(alpha, beta) {
             try await rig.settled(alpha, beta)
             try await change(rig)
-            try await rig.eventually("alpha follows the change") { await alpha.agent.settings.ttl == .seconds(40) }
+            try await rig.eventually("alpha follows the change") { await alpha.probe.settings.ttl == .seconds(40) }
             try await rig.configure(["maximum_lag_on_failover": 7])
             try await endTheTime(rig)
-            try await rig.eventually("it is undone") { await alpha.agent.settings.ttl == .seconds(20) }
+            try await rig.eventually("it is undone") { await alpha.probe.settings.ttl == .seconds(20) }
             let values = try #require(try await rig.cluster().configuration).values
             #expect(values["ttl"] == 20 && values["maximum_lag_on_failover"] == 7)
             #expect(values[UnconfirmedChange.key] == nil)

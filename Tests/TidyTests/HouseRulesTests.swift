@@ -35,11 +35,20 @@ import Testing
         }
     }
 
-    /// What carries the rules out has rooms with doors: a type that keeps more than this has to give some of it an owner.
-    @Test func `no type of the loop keeps more than fifteen properties`() {
-        for file in SourceTree.sources where file.module == "PatroniLoop" {
-            for (type, count) in SwiftText.storedProperties(in: SourceTree.code[file.path] ?? []) {
-                #expect(count <= 15, "\(file): \(type) keeps \(count) properties: give some of them an owner")
+    @Test func `the agent has no extension outside its file, and no component refers to it`() {
+        let loopFiles = SourceTree.sources.filter { $0.module == "PatroniLoop" }
+        #expect(loopFiles.contains { $0.path == "Sources/PatroniLoop/Agent.swift" })
+        for file in SourceTree.sources + SourceTree.tests where file.path != "Sources/PatroniLoop/Agent.swift" {
+            for line in file.codeLines(where: { $0.contains("extension Agent ") || $0.contains("extension Agent:") }) {
+                Issue.record("\(line)\n  Add the behaviour to a component instead.")
+            }
+        }
+        let allowed = ["Sources/PatroniLoop/Agent.swift", "Sources/PatroniLoop/Requests/AgentBackend.swift"]
+        for file in loopFiles where !allowed.contains(file.path) {
+            for line in file.codeLines(where: {
+                $0.contains("Agent") && $0.contains(#/\bAgent\b/#.wordBoundaryKind(.simple))
+            }) {
+                Issue.record("\(line)\n  Pass the component only what it needs.")
             }
         }
     }

@@ -14,27 +14,6 @@ enum SwiftText {
         var length: Int
     }
 
-    /// How many stored properties each type has. `code`: formatted, without comments and strings.
-    static func storedProperties(in code: [Substring]) -> [String: Int] {
-        var counts: [String: Int] = [:]
-        var open: [(name: String, indent: Int)] = []
-        for line in code where !line.allSatisfy(\.isWhitespace) {
-            let indent = line.prefix { $0 == " " }.count
-            while let last = open.last, indent <= last.indent { open.removeLast() }
-            if let type = line.firstMatch(of: #/^\s*(?:[\w()]+ )*(?:struct|class|actor) (\w+)[^{]*\{/#) {
-                let name = (open.last.map { $0.name + "." } ?? "") + type.1
-                open.append((name, indent))
-                counts[name] = 0
-            } else if let type = open.last, indent == type.indent + 4, !line.contains("static "),
-                let property = line.firstMatch(
-                    of: #/^\s*(?:@\w+ )*(?:[\w()]+ )*(?:let|var) (\w+|\([^)]*\))([^{=]*)([{=]?)/#), property.3 != "{"
-            {
-                counts[type.name, default: 0] += property.1.count { $0 == "," } + 1
-            }
-        }
-        return counts
-    }
-
     /// Functions, initialisers and deinitialisers with a body.
     static func functions(in text: String) -> [Function] {
         var finder = FunctionFinder()

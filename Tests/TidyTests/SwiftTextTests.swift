@@ -48,25 +48,4 @@ import Testing
         ]
         #expect(SwiftText.functions(in: text) == expected)
     }
-
-    @Test func `stored properties are counted by type`() {
-        let code = """
-            package actor Room {
-                package nonisolated let door: Door
-                private(set) var lamp = Lamp() {
-                    didSet { look() }
-                }
-                static let size = 3
-                var isLit: Bool { lamp.isOn }
-                struct Table {
-                    var (legs, top) = (4, 1)
-                    var height: Int
-                }
-                func look() {
-                    let seen = 1
-                }
-            }
-            """
-        #expect(SwiftText.storedProperties(in: code.split(separator: "\n")) == ["Room": 2, "Room.Table": 3])
-    }
 }

@@ -52,15 +52,15 @@ struct PatroniProgram: Sendable {
         let signals = try signalStream()
         let guards = await LeaseGuards(local, configuration.cluster, time: time)
         if let obstacle = await guards.obstacleToStart { throw StartFailure(obstacle) }
-        var parts = try await makeParts(guards)
+        var ports = try await makePorts(guards)
         let recorder = await offPool { [settings = local.flightRecord] in
             FlightRecorder(settings, logger: Logger(label: "patroni.flight"))
         }
-        parts.recorder = recorder
-        parts.notifier = NoticeSender(
+        ports.recorder = recorder
+        ports.notifier = NoticeSender(
             local.notifications, scope: local.scope, me: local.name, time: time,
             logger: Logger(label: "patroni.notices"))
-        let agent = Agent(parts: parts, configuration: configuration)
+        let agent = Agent(ports: ports, configuration: configuration)
         let listening = Task { await Self.obey(signals, agent) }
         let certificates = Task { await warnOfCertificates(agent) }
         let access = Task { await warnOfLockout(agent) }
@@ -71,32 +71,32 @@ struct PatroniProgram: Sendable {
             certificates.cancel()
             access.cancel()
         }
-        guard try await agent.firstContact() else { return 0 }
-        await agent.watchForLostData()
+        guard try await agent.connect() else { return 0 }
+        await agent.watchForMissingData()
         let server = APIServer(
-            status: parts.status, backend: AgentBackend(agent: agent, parts: parts), settings: local.restAPI,
+            status: ports.status, backend: AgentBackend(agent: agent), settings: local.restAPI,
             log: Logger(label: "patroni.api"), time: time)
         do throws(ServerFailure) {
             try await server.apply(local.restAPI)
         } catch { throw StartFailure(error.description) }
-        await agent.use(server)
+        await agent.attach(server)
         reports?.enter(.running)
         let end = await agent.run()
         await guards.finish()
         await server.stop(by: time.now + .seconds(1))
-        await close(parts)
+        await close(ports)
         await offPool { recorder.flush(by: SystemTime().now + .seconds(1)) }
         if case .halted = end { return 1 }
         return 0
     }
 
     /// A store that doesn't answer and a callback that hangs must not keep the agent from ending.
-    private func close(_ parts: Agent.Parts) async {
+    private func close(_ ports: AgentPorts) async {
         _ = await abandoning(by: time.now + Self.storeLimit) {
-            await parts.store.close()
-            await parts.citus?.groups.close()
+            await ports.dcs.close()
+            await ports.citus?.groups.close()
         }
-        let isDone = await abandoning(by: time.now + Self.callbackLimit) { await parts.callbacks.drain() } != nil
+        let isDone = await abandoning(by: time.now + Self.callbackLimit) { await ports.callbacks.drain() } != nil
         if !isDone { log.warning("a callback still runs: the agent ends without it, and it goes on alone") }
     }
 
@@ -106,11 +106,11 @@ struct PatroniProgram: Sendable {
 
     /// Warns every day as long as a problem lasts, and within an hour of a change.
     private func warnOfCertificates(_ agent: Agent) async {
-        let store = await agent.local.store
+        let store = await agent.localConfiguration.store
         if let warning = await offPool({ NamedCertificate.warning(store) }) { log.warning("\(warning)") }
         var told: (problems: [CertificateProblem], at: Moment)?
         while !Task.isCancelled {
-            let local = await agent.local
+            let local = await agent.localConfiguration
             let problems = await offPool { [now = time.wallTime] in CertificateProblem.find(in: local, at: now) }
             if told?.problems != problems || told.map({ time.now - $0.at >= .seconds(86400) }) ?? true {
                 for problem in problems {
@@ -126,7 +126,7 @@ struct PatroniProgram: Sendable {
     private func warnOfLockout(_ agent: Agent) async {
         var checked: PostgresSettings?
         while !Task.isCancelled {
-            let postgres = await agent.local.postgres
+            let postgres = await agent.localConfiguration.postgres
             if postgres != checked, let access = await AgentAccess(postgres), access.verdict == .denied {
                 log.warning("\(access.problem). Run \"patroni preflight\" for the rule to add")
             }
@@ -135,7 +135,7 @@ struct PatroniProgram: Sendable {
         }
     }
 
-    private func makeParts(_ guards: LeaseGuards) async throws(StartFailure) -> Agent.Parts {
+    private func makePorts(_ guards: LeaseGuards) async throws(StartFailure) -> AgentPorts {
         let store: any ConfigurationStore
         do throws(StoreFailure) {
             store = try StoreFactory.make(
@@ -157,16 +157,16 @@ struct PatroniProgram: Sendable {
                 local, cluster: configuration.cluster, time: time, logger: Logger(label: "patroni.postgresql"),
                 guards: guards))
         let citus = try citusPart(database)
-        var parts = Agent.Parts(
-            time: time, store: HomeSeekingStore(store, of: local, time: time, logger: Logger(label: "patroni.dcs")),
-            server: database.server, members: members, callbacks: database.callbacks,
+        var ports = AgentPorts(
+            time: time, dcs: HomeSeekingStore(store, of: local, time: time, logger: Logger(label: "patroni.dcs")),
+            server: database.server, peers: members, callbacks: database.callbacks,
             logger: Logger(label: "patroni.ha"), status: status,
             host: RealHost(
                 reports: reports, access: .init(store: store, groups: citus?.groups, members: members)))
-        parts.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
-        parts.citus = citus
-        parts.leaseGuard = guards
-        return parts
+        ports.instance = AgentInstance(dataDirectory: local.postgres.dataDirectory, at: time.wallTime)
+        ports.citus = citus
+        ports.leaseGuard = guards
+        return ports
     }
 
     private func citusPart(_ server: LocalDatabase) throws(StartFailure) -> CitusPart? {

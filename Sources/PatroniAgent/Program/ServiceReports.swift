@@ -48,16 +48,16 @@ final class ServiceReports: Sendable {
         var jobs = 0
         while !Task.isCancelled {
             let phase = phase.withLock { $0 }
-            let pulse = await agent.pulse
+            let liveness = await agent.liveness
             switch phase {
             case .starting, .stopping:
                 manager.tell("EXTEND_TIMEOUT_USEC=\(Self.respite.inNanoseconds / 1000)")
             case .running, .reloading:
-                if manager.watchdog != nil, pulse.isTurning { manager.tell("WATCHDOG=1") }
+                if manager.watchdog != nil, liveness.isCycling { manager.tell("WATCHDOG=1") }
                 // A postmaster that an earlier agent has started reports its own end to systemd in this service's name.
-                if pulse.jobs != jobs, phase == .running { manager.tell("READY=1") }
+                if liveness.startedJobs != jobs, phase == .running { manager.tell("READY=1") }
             }
-            jobs = pulse.jobs
+            jobs = liveness.startedJobs
             await time.sleep(until: time.now + pause)
         }
     }

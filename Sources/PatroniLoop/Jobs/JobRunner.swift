@@ -1,97 +1,164 @@
-// The long job that runs beside the turns, and the short work beside them.
+// Runs one long job at a time, concurrently with the HA cycles.
 
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 
-/// One job at a time. The rules learn of its end at the beginning of a turn, so an ended job stays until then.
-struct JobRunner: Sendable {
-    private(set) var current: JobUnderway?
-    private var task: Task<Void, Never>?
-    private var permission = Permission()
-    /// How many jobs have begun. A job's number tells it from a later one, so that a job that was given up can't end another.
-    private(set) var count = 0
-    /// Jobs that have ended since the last turn began.
-    private var ended: [Ended] = []
-    /// The outcome of the running job, for the caller that began it.
-    private var ending = PendingAnswer<JobOutcome>()
-    /// An operator has requested the current job.
-    private(set) var isRequested = false
+/// The current job as other components see it. Only ``JobRunner`` can start or end a job.
+final class JobStatus {
+    /// A finished job remains current until its outcome has been passed to the rules.
+    fileprivate(set) var current: JobUnderway?
+    fileprivate var token = Permission()
 
-    struct Ended: Sendable {
-        var job: Job
-        var outcome: JobOutcome
+    var isIdle: Bool { current == nil }
+    var isPromoting: Bool { current?.job == .promote }
+    var isDemoting: Bool { current?.job.isDemotion == true }
+
+    /// Whether the agent's own files in the data directory would obstruct the job or be deleted by it. During all other jobs the
+    /// files must stay up to date, because any job can run for a long time.
+    var isRewritingDataDirectory: Bool {
+        switch current?.job {
+        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .rewind, .upgrade:
+            true
+        case nil, .start, .promote, .demote, .restart, .follow, .checkDivergence, .copySlots: false
+        }
     }
 
-    struct Order: Sendable {
-        var number: Int
-        var permission: Permission
-        var ending: PendingAnswer<JobOutcome>
+    /// Records that the job has passed its point of no return.
+    func markIrreversible() { current?.isPastReturn = true }
+
+    /// Sets until when the job is allowed to start, promote or keep a primary. Nil removes the limit.
+    func limitPrimary(until end: Moment?) { token.limitPrimary(until: end) }
+}
+
+/// Starts and cancels jobs, and delivers their outcomes. No two jobs ever operate on PostgreSQL at the same time (HA-386).
+final class JobRunner {
+    private struct Running {
+        /// Distinguishes the job from later ones, so that an abandoned job cannot end its successor.
+        let id: Int
+        let job: Job
+        let task: Task<Void, Never>
+        let outcome: PendingAnswer<JobOutcome>
     }
 
-    // MARK: the long job
+    private var running: Running?
+    /// The job whose outcome has not been passed to the rules yet.
+    private(set) var finished: (job: Job, outcome: JobOutcome)?
+    private(set) var startedCount = 0
 
-    /// Nil while another job is under way, or has ended and the rules don't know it yet.
-    mutating func begin(_ job: Job, at now: Moment) -> Order? {
-        guard current == nil else { return nil }
-        current = JobUnderway(job: job, since: now)
-        count += 1
-        isRequested = false
-        (permission, ending) = (Permission(), PendingAnswer())
-        return Order(number: count, permission: permission, ending: ending)
+    private let config: ActiveConfiguration
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let leaseKeeper: LeaseKeeper
+    private let board: StatusBoard
+    private let flightRecord: FlightRecordKeeper
+    private let lostWALReporter: LostWALReporter
+    private let stateFiles: StateFiles
+    private let wakeUp: WakeUpSignal
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, memory: DecisionMemory, jobs: JobStatus, leaseKeeper: LeaseKeeper,
+        board: StatusBoard, flightRecord: FlightRecordKeeper, lostWALReporter: LostWALReporter, stateFiles: StateFiles,
+        wakeUp: WakeUpSignal, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.memory = memory
+        self.jobs = jobs
+        self.leaseKeeper = leaseKeeper
+        self.board = board
+        self.flightRecord = flightRecord
+        self.lostWALReporter = lostWALReporter
+        self.stateFiles = stateFiles
+        self.wakeUp = wakeUp
+        self.time = time
+        self.log = log
     }
 
-    mutating func runs(in task: Task<Void, Never>) { self.task = task }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
 
-    mutating func markRequested() { isRequested = true }
-
-    /// What the job does can't be undone any more.
-    mutating func isPastReturn() { current?.isPastReturn = true }
-
-    func isRunning(_ number: Int) -> Bool { number == count && task != nil }
-
-    /// Returns where the caller that began the job waits for its outcome.
-    mutating func end(with outcome: JobOutcome) -> PendingAnswer<JobOutcome> {
-        if let job = current?.job { ended.append(Ended(job: job, outcome: outcome)) }
-        task = nil
-        return ending
+    /// Runs `body` as `job`, with a new cancellation token. Returns the future outcome, or nil if another job is current.
+    @discardableResult
+    func start(_ job: Job, isolation: isolated any Actor = #isolation, body: @escaping () async -> JobOutcome)
+        -> PendingAnswer<JobOutcome>?
+    {
+        guard jobs.isIdle else { return nil }
+        startedCount += 1
+        let (id, token, outcome) = (startedCount, Permission(), PendingAnswer<JobOutcome>())
+        jobs.current = JobUnderway(job: job, since: now)
+        jobs.token = token
+        board.publish()
+        leaseKeeper.record(.jobStarted(job))
+        let task = Task {
+            let result = await Permission.$current.withValue(token) {
+                _ = isolation
+                return await body()
+            }
+            // A failure after the cancellation does not indicate a problem with the server.
+            finish(id, with: token.isCalledOff && result != .succeeded ? .cancelled : result, isolation: isolation)
+        }
+        running = Running(id: id, job: job, task: task, outcome: outcome)
+        return outcome
     }
 
-    /// The jobs of whose end the rules have not heard. From here on another job can begin.
-    mutating func takeEnded() -> [Ended] {
-        if !ended.isEmpty { current = nil }
-        defer { ended = [] }
-        return ended
+    /// Cancels the running job, which then has no further effect, and waits for it to end. The wait is limited, because the
+    /// primary might have to be stopped next. Returns the job's outcome, even if the job had already finished.
+    @discardableResult
+    func cancel(isolation: isolated any Actor = #isolation) async -> JobOutcome {
+        if let running {
+            // A demotion always completes. Cancelling its task only makes it faster.
+            if !running.job.isDemotion { jobs.token.callOff() }
+            running.task.cancel()
+            let deadline = now + Self.cancellationTimeout(for: running.job)
+            if await abandoning(by: deadline, time: time, { [task = running.task] in await task.value }) == nil {
+                log.error("\(running.job.name) was called off and does not end; going on without waiting for it")
+                finish(running.id, with: .cancelled)
+            }
+        }
+        let outcome = finished?.outcome ?? .cancelled
+        collectFinishedJob()
+        return outcome
     }
 
-    var lastOutcome: JobOutcome? { ended.last?.outcome }
-
-    /// Until when the running job may make a primary, or keep one.
-    func limitPrimary(until end: Moment?) { permission.limitPrimary(until: end) }
-
-    /// From now on the job has no further effect. A demotion is never called off; cancelling can only make it faster. Nil when
-    /// no job is running.
-    func callOff() -> (job: Job, number: Int, task: Task<Void, Never>)? {
-        guard let task, let job = current?.job else { return nil }
-        if !job.isDemotion { permission.callOff() }
-        task.cancel()
-        return (job, count, task)
+    /// Passes the outcome of a finished job to the rules and allows the next job to start. A job that finishes during a cycle is
+    /// not collected until the next one, because the cycle's observation might predate the end of the job.
+    func collectFinishedJob() {
+        guard let finished = finished.take() else { return }
+        jobs.current = nil
+        memory.recordEnd(of: finished.job, finished.outcome, at: now, settings: settings)
     }
 
-    // MARK: short work
-
-    /// Of each kind one at a time, however many turns there are meanwhile.
-    enum ShortWork: Sendable {
-        case slots, checkpoint, reminder, upstreamQuestion, electionReport, writeTrial, groups
-        case syncProof, successors, serverQuestion, orderToServer, endOfPromotion, leaseNote, losses, statistics
+    /// Has no effect for a job that ``cancel(isolation:)`` has abandoned.
+    private func finish(_ id: Int, with outcome: JobOutcome, isolation: isolated any Actor = #isolation) {
+        guard let running, running.id == id else { return }
+        let job = running.job
+        if case .failed(let reason) = outcome { log.error("\(memory.current.whole(of: job).name) failed: \(reason)") }
+        let duration = now - (jobs.current?.since ?? now)
+        flightRecord.record(.ended(job, outcome, took: duration))
+        lostWALReporter.check(after: job, duration: duration)
+        switch job {
+        case .bootstrap, .bootstrapStandbyLeader, .clone, .reinitialize, .reinitializeFromLeader, .upgrade:
+            stateFiles.invalidate()
+        default: break
+        }
+        (self.running, finished) = (nil, (job, outcome))
+        leaseKeeper.record(.jobEnded(job))
+        running.outcome.give(outcome)
+        // The rules react to the outcome immediately (HA-165).
+        wakeUp.wake(.job)
     }
 
-    private var shortWork: Set<ShortWork> = []
-
-    func isUnderway(_ work: ShortWork) -> Bool { shortWork.contains(work) }
-
-    /// False when work of that kind is still under way.
-    mutating func begin(_ work: ShortWork) -> Bool { shortWork.insert(work).inserted }
-
-    mutating func end(_ work: ShortWork) { shortWork.remove(work) }
+    /// A program that fills or rewrites the data directory gets more time, because it must exit before the next one starts.
+    private static func cancellationTimeout(for job: Job) -> Duration {
+        switch job {
+        case .clone, .reinitialize, .reinitializeFromLeader, .rewind, .upgrade: .seconds(20)
+        default: .seconds(3)
+        }
+    }
 }

@@ -49,10 +49,10 @@ extension InitializeKey {
     }
 }
 
-extension AgentEnd {
+extension AgentExit {
     var traceText: String {
         switch self {
-        case .asked: "asked"
+        case .requested: "asked"
         case .halted(let reason): "halted(\(reason.debugDescription))"
         }
     }

@@ -24,33 +24,33 @@ extension World {
             nextTurn: time.now + settings.loopWait)
         let store = makeStore(life, StoreTimings(settings))
         let server = SimulatedServer(world: self, life: life.number)
-        var parts = Agent.Parts(
-            time: time, store: store, server: ManagedServer(server),
-            members: SimulatedPeers(world: self, life: life.number), callbacks: SimulatedCallbacks(),
+        var ports = AgentPorts(
+            time: time, dcs: store, server: ManagedServer(server),
+            peers: SimulatedPeers(world: self, life: life.number), callbacks: SimulatedCallbacks(),
             logger: logger(index), status: StatusHolder(first),
             host: SimulatedHost(world: self, life: life.number))
-        parts.witness = Witness(world: self, life: life.number)
-        parts.rules = plan.rules
-        parts.instance = AgentInstance(
+        ports.witness = Witness(world: self, life: life.number)
+        ports.rules = plan.rules
+        ports.instance = AgentInstance(
             id: "\(life.number)", origin: "\(index).\(members[index].boots)", since: time.wallTime)
-        parts.leaseGuard = SimulatedGuard(world: self, life: life.number)
+        ports.leaseGuard = SimulatedGuard(world: self, life: life.number)
         if let spoil = plan.spoil {
-            parts.store = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)
-            parts.server = SpoiledServer(inner: server, spoil: spoil).managedServer
+            ports.dcs = SpoiledStore(inner: store, world: self, life: life.number, spoil: spoil)
+            ports.server = SpoiledServer(inner: server, spoil: spoil).managedServer
         }
-        let agent = Agent(parts: parts, configuration: keeper)
+        let agent = Agent(ports: ports, configuration: keeper)
         life.use(agent)
         trace.note(now, .member(index), "agent starts")
         trace.say(now, .member(index), "the agent starts")
         Task { @Sendable [number = life.number] in
             do throws(StartFailure) {
-                if try await agent.firstContact() { ended(number, await agent.run()) } else { ended(number, .asked) }
+                if try await agent.connect() { ended(number, await agent.run()) } else { ended(number, .requested) }
             } catch { ended(number, .halted(error.description)) }
         }
     }
 
     /// An agent has ended by itself.
-    private func ended(_ number: Int, _ end: AgentEnd) {
+    private func ended(_ number: Int, _ end: AgentExit) {
         let life = lives[number]
         guard !life.isDead else { return }
         trace.note(now, .member(life.member), "agent ended")
@@ -61,7 +61,7 @@ extension World {
         // The service manager starts it again; after an operator's stop the agent waits for the operator.
         switch end {
         case .halted: after(.seconds(20)) { self.startAgent(life.member) }
-        case .asked: after(.milliseconds(100)) { self.startAgent(life.member) }
+        case .requested: after(.milliseconds(100)) { self.startAgent(life.member) }
         }
     }
 

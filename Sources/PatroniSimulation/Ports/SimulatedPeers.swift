@@ -115,7 +115,7 @@ struct SimulatedPeers: Peers {
 
     /// Whether replicas of another cluster, with the same member names, receive the requests and answer them.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
-        guard world.members[own.member].reachesOtherCluster, let sender = own.agent?.parts.status.current.identity
+        guard world.members[own.member].reachesOtherCluster, let sender = own.agent?.ports.status.current.identity
         else {
             return false
         }
@@ -162,8 +162,8 @@ extension World {
             let question = lastQuestion
             questions[question] = reply
             Task { @Sendable in
-                let reading = await AgentBackend(agent: agent, parts: agent.parts).readServer()
-                answerPeer(life, to, from, agent.parts.status.current.with(reading), question)
+                let reading = await AgentBackend(agent: agent).readServer()
+                answerPeer(life, to, from, agent.ports.status.current.with(reading), question)
             }
         }
     }
@@ -196,7 +196,7 @@ extension World {
                 reply(answer)
             }
             Task { @Sendable in
-                let answer = await agent.takeFailsafe(notice)
+                let answer = await agent.handleFailsafe(notice)
                 promise(life, to, from, answer, question)
             }
         }
@@ -206,7 +206,7 @@ extension World {
     func askWhomItHears(_ from: Int, _ name: MemberName, _ reply: @escaping @Sendable (MemberName?) -> Void) {
         request(from, name) { [self] to, life, agent in
             Task { @Sendable in
-                let heard = await agent.heardLeader
+                let heard = await agent.responsiveLeader
                 if !lives[life].isDead { send(from: to, to: from) { reply(heard) } }
             }
         }
@@ -219,7 +219,7 @@ extension World {
     ) {
         request(from, name) { [self] to, life, agent in
             Task { @Sendable in
-                let answer = await agent.takeHeartbeat(of: leader, on: version)
+                let answer = await agent.handleHeartbeat(from: leader, version: version)
                 if !lives[life].isDead { send(from: to, to: from) { reply(answer) } }
             }
         }
@@ -233,7 +233,7 @@ extension World {
             guard let life, members[to].life === life, !life.isDead, !life.isFrozen, let agent = life.agent else {
                 return
             }
-            Task { @Sendable in await agent.takeFarewell(of: leader) }
+            Task { @Sendable in await agent.handleStepDown(of: leader) }
         }
     }
 

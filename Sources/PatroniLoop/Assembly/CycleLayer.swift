@@ -1,0 +1,66 @@
+// The phases of one HA cycle.
+
+import PatroniPorts
+
+struct CycleLayer {
+    let clusterObserver: ClusterObserver
+    let cycleObserver: CycleObserver
+    let facts: FactFetcher
+    let actions: ActionExecutor
+    let cycleReporter: CycleReporter
+    let slotMaintenance: SlotMaintenance
+    let notifications: NotificationService
+    let cycleFinisher: CycleFinisher
+    let haCycle: HACycle
+
+    init(
+        ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer, services: ServiceLayer,
+        operations: OperationLayer
+    ) {
+        clusterObserver = ClusterObserver(
+            config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease,
+            leaseKeeper: leadership.leaseKeeper, applier: services.applier, rollback: leadership.rollback,
+            failsafe: state.failsafe, takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor,
+            walReceiver: status.walReceiver, dcs: ports.dcs, time: ports.time, log: ports.logger)
+        cycleObserver = CycleObserver(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, clusterObserver: clusterObserver,
+            postgresObserver: services.postgresObserver, observations: leadership.observations,
+            duplicates: status.duplicates, walReceiver: status.walReceiver, lifecycle: operations.lifecycle,
+            bootstrapper: ports.server.bootstrapper, time: ports.time)
+        facts = FactFetcher(
+            config: state.config, cluster: state.cluster, leaderMonitor: status.leaderMonitor,
+            failsafeService: leadership.failsafeService, peers: ports.peers, monitor: ports.server.monitor,
+            replication: ports.server.replication, time: ports.time)
+        actions = ActionExecutor(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
+            leaseKeeper: leadership.leaseKeeper, jobRunner: services.jobRunner, jobDispatcher: operations.jobDispatcher,
+            seals: status.seals, syncReplication: leadership.syncReplication, publisher: status.publisher,
+            dcs: ports.dcs, replication: ports.server.replication, bootstrapper: ports.server.bootstrapper,
+            callbacks: ports.callbacks, time: ports.time, log: ports.logger)
+        cycleReporter = CycleReporter(
+            config: state.config, cluster: state.cluster, flightRecord: state.flightRecord,
+            rateLimiter: state.rateLimiter, peers: ports.peers, time: ports.time, log: ports.logger)
+        slotMaintenance = SlotMaintenance(
+            config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
+            failsafe: state.failsafe, slots: ports.server.slots, time: ports.time)
+        notifications = NotificationService(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
+            lease: state.lease, flightRecord: state.flightRecord, monitor: ports.server.monitor,
+            notifier: ports.notifier, time: ports.time, log: ports.logger)
+        cycleFinisher = CycleFinisher(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            jobs: state.jobs, leaseKeeper: leadership.leaseKeeper, heartbeats: leadership.heartbeats,
+            board: status.board, publisher: status.publisher, checkpointer: services.checkpointer,
+            slotMaintenance: slotMaintenance, upgradeCleanup: services.upgradeCleanup,
+            citusCoordinator: status.citusCoordinator, walReceiver: status.walReceiver,
+            observations: leadership.observations, notifications: notifications, stateFiles: services.stateFiles,
+            syncReplication: leadership.syncReplication, applier: services.applier, time: ports.time)
+        haCycle = HACycle(
+            config: state.config, postgres: state.postgres, memory: state.memory, jobs: state.jobs,
+            jobRunner: services.jobRunner, fencing: leadership.fencing, suspension: leadership.suspension,
+            cycleObserver: cycleObserver, facts: facts, actions: actions, cycleReporter: cycleReporter,
+            cycleFinisher: cycleFinisher, upgradeCoordinator: operations.upgradeCoordinator, rules: ports.rules,
+            witness: ports.witness, time: ports.time, log: ports.logger)
+    }
+}

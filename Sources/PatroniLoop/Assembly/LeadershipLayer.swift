@@ -1,0 +1,58 @@
+// The components that ensure that at most one member accepts writes.
+
+import PatroniPorts
+
+struct LeadershipLayer {
+    let fencing: FencingController
+    let suspension: SuspensionController
+    let heartbeats: HeartbeatService
+    let rollback: RollbackHandler
+    let lockClient: LeaderLockClient
+    let leaseKeeper: LeaseKeeper
+    let syncReplication: SyncReplicationManager
+    let observations: ObservationBuilder
+    let failsafeService: FailsafeService
+
+    init(ports: AgentPorts, state: StateLayer, status: StatusLayer) {
+        fencing = FencingController(
+            config: state.config, jobs: state.jobs, lease: state.lease, takeoverLists: state.takeoverLists,
+            flightRecord: state.flightRecord, leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
+        suspension = SuspensionController(
+            config: state.config, memory: state.memory, jobs: state.jobs, lease: state.lease,
+            takeoverLists: state.takeoverLists, fencing: fencing, board: status.board,
+            flightRecord: state.flightRecord, postmaster: ports.server.postmaster, time: ports.time,
+            log: ports.logger)
+        heartbeats = HeartbeatService(
+            config: state.config, cluster: state.cluster, memory: state.memory, lease: state.lease,
+            takeoverLists: state.takeoverLists, leaderMonitor: status.leaderMonitor, seals: status.seals,
+            suspension: suspension, fencing: fencing, heartbeatFailures: state.heartbeatFailures,
+            syncPlanner: state.syncPlanner, board: status.board, wakeUp: state.wakeUp, dcs: ports.dcs,
+            peers: ports.peers, time: ports.time, log: ports.logger)
+        rollback = RollbackHandler(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
+            duplicates: status.duplicates, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
+            dcs: ports.dcs, time: ports.time, log: ports.logger)
+        lockClient = LeaderLockClient(
+            config: state.config, cluster: state.cluster, lease: state.lease, publisher: status.publisher,
+            board: status.board, rollback: rollback, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
+            heartbeats: heartbeats, dcs: ports.dcs, peers: ports.peers, time: ports.time, log: ports.logger)
+        leaseKeeper = LeaseKeeper(
+            config: state.config, cluster: state.cluster, jobs: state.jobs, lease: state.lease, lockClient: lockClient,
+            leaseFile: status.leaseFile, fencing: fencing, suspension: suspension, heartbeats: heartbeats,
+            board: status.board, witness: ports.witness, time: ports.time, log: ports.logger)
+        syncReplication = SyncReplicationManager(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
+            lease: state.lease, syncPlanner: state.syncPlanner, takeoverLists: state.takeoverLists,
+            heartbeats: heartbeats, board: status.board, wakeUp: state.wakeUp, dcs: ports.dcs,
+            synchronous: ports.server.synchronous, time: ports.time, log: ports.logger)
+        observations = ObservationBuilder(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            jobs: state.jobs, lease: state.lease, requests: state.requests, failsafe: state.failsafe,
+            seals: status.seals, suspension: suspension, duplicates: status.duplicates, walReceiver: status.walReceiver,
+            leaseGuard: ports.leaseGuard, time: ports.time)
+        failsafeService = FailsafeService(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
+            leaseKeeper: leaseKeeper, failsafe: state.failsafe, observations: observations, publisher: status.publisher,
+            board: status.board, wakeUp: state.wakeUp, peers: ports.peers, time: ports.time, log: ports.logger)
+    }
+}

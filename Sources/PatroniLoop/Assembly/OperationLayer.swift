@@ -1,0 +1,54 @@
+// The components that execute jobs.
+
+import PatroniPorts
+
+struct OperationLayer {
+    let divergence: DivergenceResolver
+    let lifecycle: PostgresLifecycle
+    let promoter: Promoter
+    let demoter: Demoter
+    let provisioner: DataProvisioner
+    let upgradeCoordinator: UpgradeCoordinator
+    let jobDispatcher: JobDispatcher
+
+    init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer, services: ServiceLayer)
+    {
+        divergence = DivergenceResolver(
+            config: state.config, cluster: state.cluster, memory: state.memory, postmaster: ports.server.postmaster,
+            rewinder: ports.server.rewinder, time: ports.time, log: ports.logger)
+        lifecycle = PostgresLifecycle(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            lease: state.lease, observations: leadership.observations, suspension: leadership.suspension,
+            syncReplication: leadership.syncReplication, syncPlanner: state.syncPlanner, publisher: status.publisher,
+            walReceiver: status.walReceiver, divergence: divergence, citusWorker: status.citusWorker,
+            postmaster: ports.server.postmaster, replication: ports.server.replication, slots: ports.server.slots,
+            callbacks: ports.callbacks, time: ports.time)
+        promoter = Promoter(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            jobs: state.jobs, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
+            takeoverLists: state.takeoverLists, heartbeats: leadership.heartbeats,
+            syncReplication: leadership.syncReplication, syncPlanner: state.syncPlanner,
+            upgradePlan: services.upgradePlan, citusWorker: status.citusWorker, flightRecord: state.flightRecord,
+            dcs: ports.dcs, postmaster: ports.server.postmaster, replication: ports.server.replication,
+            leaseGuard: ports.leaseGuard, callbacks: ports.callbacks, time: ports.time, log: ports.logger)
+        demoter = Demoter(
+            memory: state.memory, lease: state.lease, leaseKeeper: leadership.leaseKeeper, shutdown: services.shutdown,
+            checkpointer: services.checkpointer, postmaster: ports.server.postmaster, archiver: ports.server.archiver,
+            callbacks: ports.callbacks, time: ports.time, log: ports.logger)
+        provisioner = DataProvisioner(
+            config: state.config, cluster: state.cluster, postgres: state.postgres,
+            deletionCheck: services.deletionCheck, publisher: status.publisher,
+            upgradeActivator: services.upgradeActivator, upgradeCleanup: services.upgradeCleanup,
+            postmaster: ports.server.postmaster, bootstrapper: ports.server.bootstrapper, lostWAL: ports.server.lostWAL,
+            upgrader: ports.server.upgrader, monitor: ports.server.monitor, time: ports.time)
+        upgradeCoordinator = UpgradeCoordinator(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, jobs: state.jobs,
+            lease: state.lease, upgradePlan: services.upgradePlan, upgradeActivator: services.upgradeActivator,
+            lifecycle: lifecycle, checkpointer: services.checkpointer, citusWorker: status.citusWorker, dcs: ports.dcs,
+            upgrader: ports.server.upgrader, postmaster: ports.server.postmaster, monitor: ports.server.monitor,
+            time: ports.time, log: ports.logger)
+        jobDispatcher = JobDispatcher(
+            jobRunner: services.jobRunner, lifecycle: lifecycle, promoter: promoter, demoter: demoter,
+            provisioner: provisioner, divergence: divergence, upgradeCoordinator: upgradeCoordinator)
+    }
+}

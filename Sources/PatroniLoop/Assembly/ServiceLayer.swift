@@ -1,0 +1,57 @@
+// The components that both the jobs and the HA cycle use.
+
+import PatroniPorts
+
+struct ServiceLayer {
+    let applier: ConfigurationApplier
+    let stateFiles: StateFiles
+    let postgresObserver: PostgresObserver
+    let jobRunner: JobRunner
+    let shutdown: ShutdownCoordinator
+    let checkpointer: Checkpointer
+    let deletionCheck: DataDeletionCheck
+    let upgradePlan: UpgradePlanClient
+    let upgradeActivator: UpgradeActivator
+    let upgradeCleanup: UpgradeCleanup
+
+    init(ports: AgentPorts, state: StateLayer, status: StatusLayer, leadership: LeadershipLayer) {
+        applier = ConfigurationApplier(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            lease: state.lease, leaseKeeper: leadership.leaseKeeper, requests: state.requests, dcs: ports.dcs,
+            configurator: ports.server.configuration, leaseGuard: ports.leaseGuard, callbacks: ports.callbacks,
+            notifier: ports.notifier, statusHolder: ports.status, host: ports.host, time: ports.time, log: ports.logger)
+        stateFiles = StateFiles(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            jobs: state.jobs, lease: state.lease, host: ports.host, time: ports.time, log: ports.logger)
+        postgresObserver = PostgresObserver(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            jobs: state.jobs, requests: state.requests, leaseKeeper: leadership.leaseKeeper,
+            suspension: leadership.suspension, monitor: ports.server.monitor, time: ports.time)
+        jobRunner = JobRunner(
+            config: state.config, memory: state.memory, jobs: state.jobs, leaseKeeper: leadership.leaseKeeper,
+            board: status.board, flightRecord: state.flightRecord, lostWALReporter: status.lostWALReporter,
+            stateFiles: stateFiles, wakeUp: state.wakeUp, time: ports.time, log: ports.logger)
+        shutdown = ShutdownCoordinator(
+            cluster: state.cluster, postgres: state.postgres, memory: state.memory, jobs: state.jobs,
+            jobRunner: jobRunner, lease: state.lease, leaseKeeper: leadership.leaseKeeper,
+            observations: leadership.observations, postgresObserver: postgresObserver,
+            suspension: leadership.suspension, publisher: status.publisher, board: status.board,
+            citusWorker: status.citusWorker, flightRecord: state.flightRecord, dcs: ports.dcs, peers: ports.peers,
+            postmaster: ports.server.postmaster, monitor: ports.server.monitor, callbacks: ports.callbacks,
+            time: ports.time, log: ports.logger)
+        checkpointer = Checkpointer(
+            config: state.config, postgres: state.postgres, lease: state.lease, requests: state.requests,
+            wakeUp: state.wakeUp, postmaster: ports.server.postmaster, time: ports.time, log: ports.logger)
+        deletionCheck = DataDeletionCheck(
+            config: state.config, lease: state.lease, dcs: ports.dcs, monitor: ports.server.monitor, time: ports.time)
+        upgradePlan = UpgradePlanClient(
+            config: state.config, cluster: state.cluster, lease: state.lease, dcs: ports.dcs, time: ports.time,
+            log: ports.logger)
+        upgradeActivator = UpgradeActivator(
+            cluster: state.cluster, lease: state.lease, applier: applier, stateFiles: stateFiles, dcs: ports.dcs,
+            upgrader: ports.server.upgrader, time: ports.time)
+        upgradeCleanup = UpgradeCleanup(
+            cluster: state.cluster, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
+            upgradePlan: upgradePlan, upgrader: ports.server.upgrader, time: ports.time, log: ports.logger)
+    }
+}

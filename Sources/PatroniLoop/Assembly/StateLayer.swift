@@ -1,0 +1,42 @@
+// The components that hold the state which the rest of the loop reads.
+
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+
+struct StateLayer {
+    let wakeUp: WakeUpSignal
+    let config: ActiveConfiguration
+    let cluster: ClusterCache
+    let postgres: PostgresStateCache
+    let memory: DecisionMemory
+    let jobs: JobStatus
+    let requests: RequestQueue
+    let rateLimiter: CycleRateLimiter
+    let lease: LeaseStatus
+    let flightRecord: FlightRecordKeeper
+    let failsafe: FailsafeMembership
+    let takeoverLists: TakeoverLists
+    let syncPlanner: SyncPlanner
+    let heartbeatFailures: HeartbeatFailures
+
+    init(ports: AgentPorts, configuration: ConfigurationKeeper, wakeUp: WakeUpSignal) {
+        self.wakeUp = wakeUp
+        config = ActiveConfiguration(keeper: configuration, host: ports.host, time: ports.time, log: ports.logger)
+        cluster = ClusterCache()
+        postgres = PostgresStateCache(at: ports.time.now)
+        memory = DecisionMemory()
+        jobs = JobStatus()
+        requests = RequestQueue(wakeUp: wakeUp, host: ports.host, time: ports.time, log: ports.logger)
+        rateLimiter = CycleRateLimiter(at: ports.time.now)
+        lease = LeaseStatus(config: config, postgres: postgres, memory: memory, time: ports.time)
+        flightRecord = FlightRecordKeeper(
+            config: config, recording: ports.recorder, time: ports.time, log: ports.logger)
+        failsafe = FailsafeMembership(config: config, cluster: cluster, lease: lease, time: ports.time)
+        takeoverLists = TakeoverLists(
+            config: config, cluster: cluster, memory: memory, jobs: jobs, requests: requests, dcs: ports.dcs,
+            leaseGuard: ports.leaseGuard, time: ports.time, log: ports.logger)
+        syncPlanner = SyncPlanner(config: config, time: ports.time, log: ports.logger)
+        heartbeatFailures = HeartbeatFailures()
+    }
+}

@@ -1,0 +1,65 @@
+// The components that determine and publish this member's status.
+
+import PatroniPorts
+
+struct StatusLayer {
+    let leaderMonitor: LeaderMonitor
+    let seals: SealKeeper
+    let duplicates: MemberKeyGuard
+    let walReceiver: WALReceiverMonitor
+    let citusWorker: CitusWorker
+    let citusCoordinator: CitusCoordinator
+    let memberStatus: MemberStatus
+    let board: StatusBoard
+    let leaseFile: LeaseFile
+    let syncOptOut: SyncStandbyOptOut
+    let publisher: StatusPublisher
+    let lostWALReporter: LostWALReporter
+
+    init(ports: AgentPorts, state: StateLayer) {
+        leaderMonitor = LeaderMonitor(
+            config: state.config, cluster: state.cluster, wakeUp: state.wakeUp, monitor: ports.server.monitor,
+            time: ports.time)
+        seals = SealKeeper(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, leaderMonitor: leaderMonitor,
+            takeoverLists: state.takeoverLists, replication: ports.server.replication, host: ports.host,
+            time: ports.time, log: ports.logger)
+        duplicates = MemberKeyGuard(
+            instance: ports.instance, config: state.config, cluster: state.cluster, postgres: state.postgres,
+            lease: state.lease, dcs: ports.dcs, time: ports.time, log: ports.logger)
+        walReceiver = WALReceiverMonitor(
+            config: state.config, cluster: state.cluster, memory: state.memory, jobs: state.jobs, wakeUp: state.wakeUp,
+            replication: ports.server.replication, time: ports.time)
+        citusWorker = CitusWorker(
+            config: state.config, lease: state.lease, citus: ports.citus, peers: ports.peers, time: ports.time,
+            log: ports.logger)
+        citusCoordinator = CitusCoordinator(
+            config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease, citus: ports.citus,
+            time: ports.time, log: ports.logger)
+        memberStatus = MemberStatus(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            jobs: state.jobs)
+        board = StatusBoard(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, lease: state.lease,
+            requests: state.requests, memberStatus: memberStatus, rateLimiter: state.rateLimiter,
+            failsafe: state.failsafe, heartbeatFailures: state.heartbeatFailures, duplicates: duplicates,
+            citusCoordinator: citusCoordinator, statusHolder: ports.status, leaseGuard: ports.leaseGuard,
+            host: ports.host)
+        leaseFile = LeaseFile(
+            config: state.config, postgres: state.postgres, jobs: state.jobs, lease: state.lease,
+            failsafe: state.failsafe, takeoverLists: state.takeoverLists, host: ports.host, time: ports.time)
+        syncOptOut = SyncStandbyOptOut(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, requests: state.requests,
+            dcs: ports.dcs, time: ports.time, log: ports.logger)
+        publisher = StatusPublisher(
+            config: state.config, cluster: state.cluster, postgres: state.postgres, memory: state.memory,
+            lease: state.lease, leaseFile: leaseFile, requests: state.requests, memberStatus: memberStatus,
+            board: board, duplicates: duplicates, failsafe: state.failsafe, seals: seals,
+            heartbeatFailures: state.heartbeatFailures, syncOptOut: syncOptOut, citusWorker: citusWorker,
+            dcs: ports.dcs, monitor: ports.server.monitor, leaseGuard: ports.leaseGuard, time: ports.time,
+            log: ports.logger)
+        lostWALReporter = LostWALReporter(
+            config: state.config, board: board, flightRecord: state.flightRecord, lostWAL: ports.server.lostWAL,
+            notifier: ports.notifier, time: ports.time)
+    }
+}

@@ -1,0 +1,77 @@
+// Keeps `pg_dist_node` on the Citus coordinator in line with the workers' leaders.
+
+import Logging
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// All methods have no effect unless this member belongs to the coordinator group.
+final class CitusCoordinator {
+    /// The members of the other groups, as last read from the DCS.
+    private(set) var workerMembers: [Member] = []
+    /// Whether this member is the coordinator's primary.
+    private var managesNodes = false
+    private var isReconciling = false
+
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let citus: CitusPart?
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, jobs: JobStatus, lease: LeaseStatus,
+        citus: CitusPart?,
+        time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.postgres = postgres
+        self.jobs = jobs
+        self.lease = lease
+        self.citus = citus
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var now: Moment { time.now }
+
+    /// Compares `pg_dist_node` with the DCS in the background, because a failed worker cannot send a notification.
+    func reconcileNodes(isolation: isolated any Actor = #isolation) {
+        guard let citus, let nodes = citus.nodes else { return }
+        let isPrimary = lease.isValid && postgres.status.isPrimary && jobs.isIdle
+        if managesNodes, !isPrimary { Task { await nodes.forget() } }
+        managesNodes = isPrimary
+        guard !isReconciling else { return }
+        isReconciling = true
+        let (start, deadline) = (now, lease.dcsDeadline())
+        Task {
+            _ = isolation
+            defer { isReconciling = false }
+            do throws(StoreFailure) {
+                let groups = try await citus.groups.readGroups(by: deadline)
+                workerMembers = groups.filter { $0.key != citus.group }.flatMap(\.value.members)
+                guard managesNodes, let own = groups[citus.group] else { return }
+                let coordinator = CitusTopology(group: citus.group, own, leader: me)
+                await nodes.compare(
+                    (coordinator.map { [$0] } ?? []) + CitusTopology.settledWorkers(groups), seen: start)
+            } catch { log.warning("Citus: the workers' keys could not be read: \(error)") }
+        }
+    }
+
+    /// Handles `POST /citus`. A notification can arrive late, so it is ignored unless its sender holds its group's leader lock.
+    func handle(_ notice: CitusNotice) async {
+        guard managesNodes, let citus, let nodes = citus.nodes else { return }
+        let worker = try? await citus.groups.readGroups(by: lease.dcsDeadline())[notice.group]
+        guard notice.group != citus.group, let worker, worker.leader?.name == notice.leader,
+            let topology = CitusTopology(group: notice.group, worker, leader: notice.leader)
+        else {
+            return log.info(
+                "Citus: \(notice.kind.rawValue) of \(notice.leader) is passed over, it doesn't lead its group")
+        }
+        await nodes.take(notice, topology)
+    }
+}

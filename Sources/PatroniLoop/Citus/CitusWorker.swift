@@ -1,0 +1,77 @@
+// Notifies the Citus coordinator when a worker group's primary changes (HA-331 to HA-338).
+
+import Logging
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// All methods have no effect unless this member belongs to a Citus worker group.
+final class CitusWorker {
+    /// The last notification, which might still be in flight.
+    private var lastNotification: Task<Void, Never>?
+    private var wasPublishedAsPrimary = false
+
+    private let config: ActiveConfiguration
+    private let lease: LeaseStatus
+    private let citus: CitusPart?
+    private let peers: any Peers
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, lease: LeaseStatus, citus: CitusPart?, peers: any Peers, time: any TimeSource,
+        log: Logger
+    ) {
+        self.config = config
+        self.lease = lease
+        self.citus = citus
+        self.peers = peers
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Sends a notification in the background, after all earlier ones.
+    @discardableResult
+    func notifyCoordinator(_ kind: CitusNotice.Kind) -> Task<Void, Never>? {
+        guard let citus, citus.nodes == nil else { return nil }
+        let notice = CitusNotice(
+            kind, group: citus.group, leader: me, patience: settings.ttl, cooldown: settings.retryTimeout)
+        // Before a demotion, the coordinator waits for running statements.
+        let timeout = kind == .beforeDemote ? settings.ttl : .seconds(2)
+        lastNotification = Task { [peers, time, log, previous = lastNotification] in
+            await previous?.value
+            let deadline = time.now + timeout
+            let coordinator = try? await citus.groups.readGroups(by: deadline)[CitusGroup.coordinator]
+            guard let leader = coordinator?.leaderMember else {
+                log.warning("Citus: the store knows no coordinator that could be told of \(kind.rawValue)")
+                return
+            }
+            if await !peers.tell(notice, to: leader, by: deadline) {
+                log.warning("Citus: the coordinator's leader \(leader.name) could not be told of \(kind.rawValue)")
+            }
+        }
+        return lastNotification
+    }
+
+    /// Makes the coordinator pause client statements before this primary stops. The wait ends before the lease expires.
+    func pauseClients() async {
+        guard let notification = notifyCoordinator(.beforeDemote) else { return }
+        while !lease.isAboutToExpire {
+            if await abandoning(by: now + .milliseconds(250), time: time, { await notification.value }) != nil {
+                return
+            }
+        }
+    }
+
+    /// Notifies the coordinator as soon as the member key shows this member as a primary (HA-337).
+    func memberWasPublished(_ member: Member) {
+        let isPrimary = member.role == .primary && member.isRunning
+        if isPrimary, !wasPublishedAsPrimary { notifyCoordinator(.afterPromote) }
+        wasPublishedAsPrimary = isPrimary
+    }
+}

@@ -1,0 +1,124 @@
+// Applies configuration changes to the lease, the DCS client, the watchdog, PostgreSQL and the REST API.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class ConfigurationApplier {
+    private static let postgresTimeout: Duration = .seconds(5)
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let requests: RequestQueue
+    private let dcs: any ConfigurationStore
+    private let configurator: any ServerConfiguring
+    private let leaseGuard: any LeaseGuard
+    private let callbacks: any RoleCallbacks
+    private let notifier: any Notifier
+    private let statusHolder: StatusHolder
+    private let host: any AgentHost
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        lease: LeaseStatus, leaseKeeper: LeaseKeeper, requests: RequestQueue, dcs: any ConfigurationStore,
+        configurator: any ServerConfiguring, leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks,
+        notifier: any Notifier, statusHolder: StatusHolder, host: any AgentHost, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.requests = requests
+        self.dcs = dcs
+        self.configurator = configurator
+        self.leaseGuard = leaseGuard
+        self.callbacks = callbacks
+        self.notifier = notifier
+        self.statusHolder = statusHolder
+        self.host = host
+        self.time = time
+        self.log = log
+    }
+
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Applies the dynamic configuration if it is valid and has changed.
+    func apply(_ stored: StoredConfiguration?, isolation: isolated any Actor = #isolation) async {
+        let previous = settings
+        guard let stored, config.adopt(stored) else { return }
+        await propagate(replacing: previous, isReload: false)
+    }
+
+    /// Reads the configuration file again and reloads PostgreSQL, even if nothing has changed (CFG-268 to CFG-275). The next
+    /// cycle publishes changed tags (HA-343).
+    func reload(isolation: isolated any Actor = #isolation) async {
+        requests.acknowledgeReload()
+        let previous = await config.reloadFile()
+        await propagate(replacing: previous, isReload: true)
+        // The service manager waits for this notification after a reload (CFG-284).
+        host.enter(.running)
+    }
+
+    /// Reverts a change to the dynamic configuration that no operator has confirmed in time. Returns the delay until the next
+    /// check, or nil if no change is pending.
+    func revertUnconfirmedChange() async -> Duration? {
+        guard let stored = cluster.current?.configuration else { return nil }
+        let step = UnconfirmedChange.step(
+            stored.values, at: time.wallTime, leads: lease.isValid, loopWait: settings.loopWait)
+        switch step {
+        case .nothing: return nil
+        case .wait(let remaining): return remaining
+        case .undo(let reversal):
+            switch await dcs.writeConfiguration(reversal.values, ifVersion: stored.version, by: lease.dcsDeadline()) {
+            case .written: log.warning("\(reversal.report)")
+            // A concurrent write has confirmed, reverted or replaced the change. The next cycle reads the result.
+            case .conflict: break
+            case .unknown(let failure): log.warning("an unconfirmed change could not be undone: \(failure)")
+            }
+            return .seconds(1)
+        }
+    }
+
+    private func propagate(
+        replacing previous: ClusterSettings, isReload: Bool, isolation: isolated any Actor = #isolation
+    ) async {
+        for warning in isReload ? config.keeper.warnings : config.keeper.sharedWarnings { log.warning("\(warning)") }
+        await leaseKeeper.applySettings(replacing: previous)
+        if StoreTimings(previous) != StoreTimings(settings) { await dcs.use(StoreTimings(settings)) }
+        leaseGuard.follow(config.local.watchdog, settings)
+        await applyToPostgres(force: isReload)
+        if isReload { await applyToServices() }
+        if isReload, postgres.status.running != nil { await callbacks.reloaded(as: memory.role) }
+    }
+
+    /// A hung server must not block the cycle, so the work continues in the background after a timeout.
+    private func applyToPostgres(force: Bool) async {
+        let work = Task { [configurator, local = config.local.postgres, settings] in
+            await configurator.apply(local, cluster: settings, force: force)
+        }
+        if await abandoning(by: now + Self.postgresTimeout, time: time, { await work.value }) == nil {
+            log.warning("PostgreSQL takes its time with the new settings")
+        }
+    }
+
+    private func applyToServices() async {
+        host.configureLog(config.local.log.options)
+        host.renewLogins(config.local)
+        notifier.follow(config.local.notifications)
+        if let problem = await statusHolder.follow(config.local.restAPI) {
+            log.error("the REST API keeps its old settings: \(problem)")
+        }
+    }
+}

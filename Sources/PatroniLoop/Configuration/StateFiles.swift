@@ -1,0 +1,68 @@
+// The files in the data directory that let the next agent process start while the DCS is unreachable.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Maintains the copy of the dynamic configuration, and the marker that records that the cluster has had other members.
+final class StateFiles {
+    private var hasPeerMarker = false
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let host: any AgentHost
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        jobs: JobStatus, lease: LeaseStatus, host: any AgentHost, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+        self.lease = lease
+        self.host = host
+        self.time = time
+        self.log = log
+    }
+
+    private var now: Moment { time.now }
+
+    /// Returns whether a previous agent process has recorded that the cluster has other members.
+    func loadPeerMarker() async -> Bool {
+        guard await host.hasHadOthers(in: config.local.postgres.dataDirectory) else { return false }
+        hasPeerMarker = true
+        return true
+    }
+
+    /// Writes the files that are out of date. Nothing is written before the database exists, because initdb requires an empty
+    /// directory (CFG-288).
+    func save() async {
+        guard case .holds = postgres.latest.directory, memory.role != .uninitialized, !jobs.isRewritingDataDirectory
+        else { return }
+        if cluster.current?.configuration != nil { await config.saveDynamicCopy() }
+        if lease.current.hasOthers == true, !hasPeerMarker {
+            let error = await host.noteOthers(
+                in: config.local.postgres.dataDirectory, by: now + .seconds(1), time: time)
+            hasPeerMarker = error == nil
+            if let error { log.warning("that there are other members could not be noted: \(error)") }
+        }
+    }
+
+    /// Makes the next ``save()`` write all files. Call it after the data directory has been replaced.
+    func invalidate() {
+        config.invalidateDynamicCopy()
+        hasPeerMarker = false
+    }
+}

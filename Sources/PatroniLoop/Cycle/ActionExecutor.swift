@@ -1,0 +1,143 @@
+// Executes the actions that the rules decide on during an HA cycle.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class ActionExecutor {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let jobRunner: JobRunner
+    private let jobDispatcher: JobDispatcher
+    private let seals: SealKeeper
+    private let syncReplication: SyncReplicationManager
+    private let publisher: StatusPublisher
+    private let dcs: any ConfigurationStore
+    private let replication: any ReplicationControl
+    private let bootstrapper: any Bootstrapping
+    private let callbacks: any RoleCallbacks
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
+        leaseKeeper: LeaseKeeper, jobRunner: JobRunner, jobDispatcher: JobDispatcher, seals: SealKeeper,
+        syncReplication: SyncReplicationManager, publisher: StatusPublisher, dcs: any ConfigurationStore,
+        replication: any ReplicationControl, bootstrapper: any Bootstrapping, callbacks: any RoleCallbacks,
+        time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.jobRunner = jobRunner
+        self.jobDispatcher = jobDispatcher
+        self.seals = seals
+        self.syncReplication = syncReplication
+        self.publisher = publisher
+        self.dcs = dcs
+        self.replication = replication
+        self.bootstrapper = bootstrapper
+        self.callbacks = callbacks
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Executes `action` and returns its result for the rules.
+    func perform(_ action: Action, because reason: Reason, isolation: isolated any Actor = #isolation) async -> Learned
+    {
+        if let level = Self.logLevel(for: action, because: reason) { log.log(level: level, "\(reason.text(me))") }
+        switch action {
+        case .acquireLeaderKey: return await requestLock(.acquire, for: action)
+        case .renewLeaderKey: return await requestLock(.renew(reportingLSN: true), for: action)
+        case .takeOver: return await requestLock(.takeOver, for: action)
+        case .reclaimLeaderKey: return await requestLock(.reclaim, for: action)
+        case .releaseLeaderKey: return .written(action, await leaseKeeper.release(lastLSN: postgres.primaryLSN))
+        case .repairRestoredKeys: return .written(action, await repairRestoredKeys())
+        case .clearFailoverRequest:
+            let version = cluster.current?.failover?.version
+            return .written(action, await dcs.writeFailover(nil, ifVersion: version, by: lease.dcsDeadline()))
+        case .claimInitialize: return .written(action, await dcs.claimInitialize(by: lease.dcsDeadline()))
+        case .writeInitialize(let identifier):
+            return .written(action, await dcs.writeInitialize(identifier, by: lease.dcsDeadline()))
+        case .cancelInitialize:
+            let outcome = await dcs.cancelInitialize(by: lease.dcsDeadline())
+            await bootstrapper.setAsideFailedBootstrap()
+            return .written(action, outcome)
+        case .restoreConfiguration:
+            return .written(action, await dcs.restoreConfiguration(config.keeper.dynamic, by: lease.dcsDeadline()))
+        case .cancelJob:
+            leaseKeeper.record(.jobCancelling)
+            return .ended(action, await jobRunner.cancel())
+        case .begin(let job): jobDispatcher.start(job)
+        case .seal(let seal): await seals.seal(seal)
+        case .leaveUpstream:
+            do throws(JobFailure) { try await replication.stopReceiver(by: now + .seconds(1)) } catch {
+                log.error("the WAL receiver could not be ended, so this member's vote doesn't count: \(error)")
+            }
+        case .recordHistory: await publisher.publishHistory()
+        case .announce(let role): await callbacks.roleChanged(to: role)
+        case .assume: break
+        case .resumeReplay:
+            let deadline = now + Timeouts.query
+            _ = await abandoning(by: deadline + Timeouts.queryGrace, time: time) { [replication] in
+                await replication.resumeReplay(by: deadline)
+            }
+        }
+        return .done(action)
+    }
+
+    /// Returns the level at which the reason for an action is logged, or nil for a routine action.
+    private static func logLevel(for action: Action, because reason: Reason) -> Logger.Level? {
+        switch action {
+        case .cancelInitialize: .critical
+        case .reclaimLeaderKey, .seal, .cancelJob: .warning
+        case .leaveUpstream, .releaseLeaderKey: .info
+        case .clearFailoverRequest: reason == .requestFulfilled ? nil : .warning
+        // Every demotion is a warning, so that log-based alerts detect it.
+        case .begin(let job): job.isDemotion || reason.isWarning ? .warning : .info
+        case .acquireLeaderKey, .renewLeaderKey, .takeOver, .repairRestoredKeys, .claimInitialize, .writeInitialize,
+            .restoreConfiguration, .recordHistory, .announce, .assume, .resumeReplay:
+            nil
+        }
+    }
+
+    private func requestLock(_ kind: LockRequest, for action: Action, isolation: isolated any Actor = #isolation) async
+        -> Learned
+    {
+        let result = await leaseKeeper.request(kind)
+        return .leaderKey(action, result.outcome, result.claim)
+    }
+
+    /// Restores the timeline claim after a DCS rollback and empties `/sync`, which then grows as it does after a promotion. The
+    /// leader's other keys are compared and rewritten in every cycle.
+    private func repairRestoredKeys(isolation: isolated any Actor = #isolation) async -> WriteOutcome {
+        guard let rollback = cluster.rollbackDetector.rollback, let state = cluster.current else { return .conflict }
+        if let timeline = rollback.newestTimeline, timeline > state.claimedTimeline ?? Timeline(1) {
+            let outcome = await dcs.claimTimeline(timeline, after: state.claimedTimeline, by: lease.dcsDeadline())
+            guard outcome.isWritten else { return outcome }
+            cluster.recordClaim(of: timeline)
+        }
+        let isSyncCurrent = state.sync == rollback.formerSync && state.sync.leader?.matches(me) == true
+        if settings.managesSynchronousStandbys, !isSyncCurrent {
+            let outcome = await syncReplication.writeSyncKey(
+                SyncState(leader: me, standbys: []), ifVersion: state.sync.version)
+            guard outcome.isWritten else { return outcome }
+            leaseKeeper.record(.syncKeyOwned)
+        }
+        cluster.recordRollbackRepair()
+        return .written(nil)
+    }
+}

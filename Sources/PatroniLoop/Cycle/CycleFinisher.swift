@@ -1,0 +1,89 @@
+// The last phase of an HA cycle, which publishes the result and starts routine maintenance.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class CycleFinisher {
+    /// How long one cycle waits for synchronous standbys to catch up.
+    private static let syncTimeout: Duration = .seconds(2)
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let leaseKeeper: LeaseKeeper
+    private let heartbeats: HeartbeatService
+    private let board: StatusBoard
+    private let publisher: StatusPublisher
+    private let checkpointer: Checkpointer
+    private let slotMaintenance: SlotMaintenance
+    private let upgradeCleanup: UpgradeCleanup
+    private let citusCoordinator: CitusCoordinator
+    private let walReceiver: WALReceiverMonitor
+    private let observations: ObservationBuilder
+    private let notifications: NotificationService
+    private let stateFiles: StateFiles
+    private let syncReplication: SyncReplicationManager
+    private let applier: ConfigurationApplier
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        jobs: JobStatus, leaseKeeper: LeaseKeeper, heartbeats: HeartbeatService, board: StatusBoard,
+        publisher: StatusPublisher, checkpointer: Checkpointer, slotMaintenance: SlotMaintenance,
+        upgradeCleanup: UpgradeCleanup, citusCoordinator: CitusCoordinator, walReceiver: WALReceiverMonitor,
+        observations: ObservationBuilder, notifications: NotificationService, stateFiles: StateFiles,
+        syncReplication: SyncReplicationManager, applier: ConfigurationApplier, time: any TimeSource
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+        self.leaseKeeper = leaseKeeper
+        self.heartbeats = heartbeats
+        self.board = board
+        self.publisher = publisher
+        self.checkpointer = checkpointer
+        self.slotMaintenance = slotMaintenance
+        self.upgradeCleanup = upgradeCleanup
+        self.citusCoordinator = citusCoordinator
+        self.walReceiver = walReceiver
+        self.observations = observations
+        self.notifications = notifications
+        self.stateFiles = stateFiles
+        self.syncReplication = syncReplication
+        self.applier = applier
+        self.time = time
+    }
+
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Runs after the rules have settled. Returns the delay until the next cycle, or nil if `loop_wait` suffices.
+    func finish(_ cycle: Turn, isolation: isolated any Actor = #isolation) async -> Duration? {
+        let hasLeaderRole = postgres.status.isPrimary || settings.isStandbyCluster && memory.role == .standbyLeader
+        if hasLeaderRole, jobs.isIdle { leaseKeeper.record(.leadershipEstablished) }
+        heartbeats.startIfNeeded()
+        heartbeats.updateSuccessors()
+        board.publish()
+        let isAwaitingStandby = syncReplication.isAwaitingFirstStandby
+        if !isAwaitingStandby { checkpointer.checkpointIfPromoted() }
+        // If the DCS has not responded in this cycle, there is no time to wait for it again (HA-043).
+        if cluster.current != nil, cycle.facts.failsafe == nil { await publisher.publish() }
+        slotMaintenance.reconcile()
+        upgradeCleanup.continueInBackground()
+        citusCoordinator.reconcileNodes()
+        walReceiver.wakeIfStalled()
+        walReceiver.diagnoseIfStalled(upstream: observations.desiredUpstream())
+        notifications.sendNotifications()
+        await stateFiles.save()
+        let syncDelay = await syncReplication.reconcile(until: now + Self.syncTimeout)
+        let revertDelay = await applier.revertUnconfirmedChange()
+        return [syncDelay, revertDelay, isAwaitingStandby ? .milliseconds(500) : nil].compactMap(\.self).min()
+    }
+}

@@ -1,0 +1,42 @@
+// The state that the rules carry from one HA cycle to the next.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniSupport
+
+/// Owns the rules' `Memory` and applies the few changes that do not come from a rule.
+final class DecisionMemory {
+    private(set) var current = Memory()
+    private var hasReadDCS = false
+
+    /// The role that the rules have assigned to this member.
+    var role: MemberRole { current.role }
+
+    /// Keeps the memory as the cycle's latest decision has left it.
+    func commit(_ cycle: Turn) { current = cycle.memory }
+
+    func recordEnd(of job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
+        current.ended(job, outcome, at: now, settings: settings)
+    }
+
+    /// If the first read of the DCS shows this member as the leader, the lock belongs to the previous agent process. Later reads
+    /// have no effect.
+    func recordRead(of cluster: Cluster, me: MemberName) {
+        guard !hasReadDCS else { return }
+        hasReadDCS = true
+        if cluster.leaderName == me { recordPreviousAgentWasLeader() }
+    }
+
+    func recordPreviousAgentWasLeader() { current.formerAgentHasLed() }
+
+    /// Keeps a suspended server from being treated as hung. If the cycle's status query overlapped a suspension, the hang timer
+    /// is set to start after the end of the cycle, however long the DCS delays it. The first query after the suspension resets
+    /// the timer.
+    func adjustHangTimer(cycleStart: Moment, wasSuspended: Bool, ttl: Duration) {
+        if wasSuspended {
+            current.unresponsiveSince = cycleStart + ttl
+        } else if let since = current.unresponsiveSince, since > cycleStart {
+            current.unresponsiveSince = nil
+        }
+    }
+}

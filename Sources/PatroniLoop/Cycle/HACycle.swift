@@ -1,0 +1,112 @@
+// One HA cycle: observe, decide and act until nothing is left to do, then publish the result.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class HACycle {
+    enum Result: Sendable {
+        /// `rerunAfter` is the delay until the next cycle, or nil if `loop_wait` suffices.
+        case settled(rerunAfter: Duration?)
+        /// The agent must exit, because continuing could cause damage.
+        case halt(Reason, Shutdown.Purpose)
+    }
+
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let jobRunner: JobRunner
+    private let fencing: FencingController
+    private let suspension: SuspensionController
+    private let cycleObserver: CycleObserver
+    private let facts: FactFetcher
+    private let actions: ActionExecutor
+    private let cycleReporter: CycleReporter
+    private let cycleFinisher: CycleFinisher
+    private let upgradeCoordinator: UpgradeCoordinator
+    private let rules: [RuleTable]
+    private let witness: (any AgentWitness)?
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, memory: DecisionMemory, jobs: JobStatus,
+        jobRunner: JobRunner, fencing: FencingController, suspension: SuspensionController,
+        cycleObserver: CycleObserver, facts: FactFetcher, actions: ActionExecutor, cycleReporter: CycleReporter,
+        cycleFinisher: CycleFinisher, upgradeCoordinator: UpgradeCoordinator, rules: [RuleTable],
+        witness: (any AgentWitness)?, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+        self.jobRunner = jobRunner
+        self.fencing = fencing
+        self.suspension = suspension
+        self.cycleObserver = cycleObserver
+        self.facts = facts
+        self.actions = actions
+        self.cycleReporter = cycleReporter
+        self.cycleFinisher = cycleFinisher
+        self.upgradeCoordinator = upgradeCoordinator
+        self.rules = rules
+        self.witness = witness
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    func run(isolation: isolated any Actor = #isolation) async -> Result {
+        jobRunner.collectFinishedJob()
+        fencing.reportFencing()
+        let observation = await cycleObserver.observe()
+        if await upgradeCoordinator.resolveInterruptedUpgrade() { return .settled(rerunAfter: .zero) }
+        memory.adjustHangTimer(
+            cycleStart: observation.now, wasSuspended: suspension.wasActive(since: postgres.observedAt),
+            ttl: settings.ttl)
+        var cycle = Turn(observation, memory.current)
+        var record = TurnRecord(observation: observation, memory: memory.current, steps: [])
+        while true {
+            let verdict = cycle.next(rules)
+            witness?.decided(verdict, in: cycle)
+            let start = now
+            let learned: Learned
+            switch verdict.decision {
+            case .ask(let question): learned = await facts.fetch(question)
+            case .act(.begin(let job), _)
+            where !jobs.isIdle && jobs.current?.job != job && cycle.observation.job == nil:
+                // Jobs start only here and between cycles, so this is unreachable. The rules must never assume a job that has not
+                // started.
+                log.error("\(job.name) can't begin beside another task")
+                memory.commit(cycle)
+                return .settled(rerunAfter: .zero)
+            case .act(let action, let reason): learned = await actions.perform(action, because: reason)
+            case .settled(let reason, let rulesDelay):
+                memory.commit(cycle)
+                cycleReporter.logResult(reason)
+                record.steps.append(TurnRecord.Step(verdict: verdict, began: start))
+                cycleReporter.record(record, of: cycle, endedWith: reason)
+                let maintenanceDelay = await cycleFinisher.finish(cycle)
+                return .settled(rerunAfter: [rulesDelay, maintenanceDelay].compactMap(\.self).min())
+            case .halt(let reason), .withdraw(let reason):
+                memory.commit(cycle)
+                log.critical("\(reason.text(me))")
+                record.steps.append(TurnRecord.Step(verdict: verdict, began: start))
+                cycleReporter.record(record, of: cycle, endedWith: reason)
+                return .halt(reason, verdict.decision == .withdraw(reason) ? .neverJoined : .handingOver)
+            }
+            let end = now
+            record.steps.append(TurnRecord.Step(verdict: verdict, learned: learned, began: start, took: end - start))
+            cycle.learn(learned, at: end)
+            memory.commit(cycle)
+        }
+    }
+}

@@ -1,0 +1,111 @@
+// The steps before the first HA cycle.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// The agent cannot start. The description is one line for the operator.
+package struct StartFailure: Error, Sendable, CustomStringConvertible {
+    package var description: String
+    package init(_ description: String) { self.description = description }
+}
+
+final class Startup {
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let requests: RequestQueue
+    private let leaseKeeper: LeaseKeeper
+    private let leaseFile: LeaseFile
+    private let failsafe: FailsafeMembership
+    private let seals: SealKeeper
+    private let stateFiles: StateFiles
+    private let postgresObserver: PostgresObserver
+    private let flightRecord: FlightRecordKeeper
+    private let lostWALReporter: LostWALReporter
+    private let instance: AgentInstance
+    private let dcs: any ConfigurationStore
+    private let peers: any Peers
+    private let upgrader: any MajorUpgrading
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, memory: DecisionMemory, requests: RequestQueue,
+        leaseKeeper: LeaseKeeper, leaseFile: LeaseFile, failsafe: FailsafeMembership, seals: SealKeeper,
+        stateFiles: StateFiles, postgresObserver: PostgresObserver, flightRecord: FlightRecordKeeper,
+        lostWALReporter: LostWALReporter, instance: AgentInstance, dcs: any ConfigurationStore, peers: any Peers,
+        upgrader: any MajorUpgrading, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.postgres = postgres
+        self.memory = memory
+        self.requests = requests
+        self.leaseKeeper = leaseKeeper
+        self.leaseFile = leaseFile
+        self.failsafe = failsafe
+        self.seals = seals
+        self.stateFiles = stateFiles
+        self.postgresObserver = postgresObserver
+        self.flightRecord = flightRecord
+        self.lostWALReporter = lostWALReporter
+        self.instance = instance
+        self.dcs = dcs
+        self.peers = peers
+        self.upgrader = upgrader
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Verifies that no other agent is running under this member's name (HA-369, DCS-058, DCS-059). An unreachable DCS does not
+    /// prevent the start, because read-only clients, health checks and a primary in failsafe mode depend on this member. Returns
+    /// false if a shutdown has been requested.
+    func connect(isolation: isolated any Actor = #isolation) async throws(StartFailure) -> Bool {
+        await dcs.use(StoreTimings(settings))
+        let savedLease = await leaseFile.load()
+        // An inherited lease must leave time for a failsafe check.
+        let timeout = savedLease.map { min(settings.retryTimeout, max(.seconds(1), ($0.until - now) / 3)) }
+        do throws(StoreFailure) {
+            let state = try await dcs.readCluster(by: now + (timeout ?? settings.retryTimeout))
+            memory.recordRead(of: state, me: me)
+            if let existing = state.member(me), await peers.isAlive(existing, by: now + .seconds(3)) {
+                // The running agent reports the duplicate and then restores its member key.
+                _ = await dcs.publishMember(existing.contended(by: instance).json, by: now + .seconds(1))
+                throw StoreFailure(.denied, Reason.nameIsTaken.text(me))
+            }
+        } catch {
+            if error.kind == .denied { throw StartFailure(error.description) }
+            if requests.isShuttingDown { return false }
+            log.error("waiting on DCS: \(error)")
+            await postgresObserver.refresh()
+            if let savedLease { inherit(savedLease) }
+        }
+        return !requests.isShuttingDown
+    }
+
+    /// Loads the state that previous agent processes have left on disk.
+    func restoreState(isolation: isolated any Actor = #isolation) async {
+        flightRecord.record(.started(version: PatroniVersion.text))
+        await seals.load()
+        await upgrader.recoverInterruptedUpgrade()
+        if await stateFiles.loadPeerMarker() { leaseKeeper.record(.peersKnown) }
+        flightRecord.loadInBackground()
+        lostWALReporter.loadInBackground()
+    }
+
+    /// Continues the previous agent process's lease if PostgreSQL is still running as a primary.
+    private func inherit(_ savedLease: LeaseNote, isolation: isolated any Actor = #isolation) {
+        memory.recordPreviousAgentWasLeader()
+        guard postgres.latest.mayBeWritable, let remaining = leaseKeeper.inherit(savedLease) else { return }
+        if let members = savedLease.circle { failsafe.restore(members) }
+        log.warning("the agent before this one has led, and nobody else can for \(remaining.wholeSeconds) s: going on")
+    }
+}

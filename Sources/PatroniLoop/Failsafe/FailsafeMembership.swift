@@ -1,0 +1,92 @@
+// The content of the `failsafe` key, and this member's record of the leaders that might be running in failsafe mode.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class FailsafeMembership {
+    private var map = FailsafeMap()
+    /// The content of the `failsafe` key, for `GET /failsafe`. Nil if the key is malformed.
+    private(set) var published: [MemberName: String]? = [:]
+    private var lastLeader: FailsafeView.Sighting?
+    /// The leaders that have notified this agent that they stepped down.
+    private var steppedDown: [MemberName] = []
+    /// The members' WAL positions from the last unanimous failsafe check.
+    private var positions: [MemberName: LSN] = [:]
+    private let startedAt: Moment
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let lease: LeaseStatus
+    private let time: any TimeSource
+
+    init(config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, time: any TimeSource) {
+        self.config = config
+        self.cluster = cluster
+        self.lease = lease
+        self.time = time
+        startedAt = time.now
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// The members that must accept this leader during a DCS outage, with their API URLs.
+    var requiredMembers: [MemberName: String]? { map.circle(of: me) }
+
+    /// The input for the failsafe rules.
+    var view: FailsafeView {
+        var view = FailsafeView(
+            circle: requiredMembers, promise: lease.current.promise, lastLeader: lastLeader, startedAt: startedAt)
+        if !steppedDown.isEmpty { view.left = steppedDown }
+        return view
+    }
+
+    /// The cluster state that slots are reconciled with. During a DCS outage, it is the last state that was read, updated with
+    /// the positions from failsafe checks (HA-040, HA-042, HA-217).
+    var clusterForSlots: Cluster? {
+        let promise = lease.current.promise.flatMap { $0.isValid(at: now) && $0.leader != me ? $0 : nil }
+        if let state = cluster.current { return state.isUnlocked ? promise?.applied(to: state) ?? state : state }
+        guard settings.isFailsafeModeEnabled, var last = cluster.lastWithLeader else { return nil }
+        if let promise { return promise.applied(to: last) }
+        guard let agreedUntil = lease.current.agreedUntil, now < agreedUntil else { return nil }
+        for index in last.members.indices where last.members[index].tags.upstream != nil {
+            last.members[index].position = positions[last.members[index].name] ?? last.members[index].position
+        }
+        return last
+    }
+
+    func observe(_ state: Cluster) {
+        map.read(state.failsafe)
+        published = state.failsafe
+        lastLeader = state.isUnlocked ? nil : state.leader.map { .init(name: $0.name, at: now) }
+    }
+
+    /// Restores the required members that the previous agent process has saved.
+    func restore(_ members: [MemberName: String]) {
+        map = FailsafeMap(confirmed: members.merging([me: config.local.restAPI.apiURL]) { $1 })
+    }
+
+    func recordCheck(_ answers: FailsafeAnswers) { if answers.areUnanimous { positions = answers.positions } }
+
+    func recordStepDown(of leader: MemberName) { if !steppedDown.contains(leader) { steppedDown.append(leader) } }
+
+    /// Returns the content that the leader must write to the `failsafe` key, or nil if the key is up to date. The returned members
+    /// are required from this call on, because the write might take effect without a response.
+    func beginUpdate() -> [MemberName: String]? {
+        guard settings.isFailsafeModeEnabled, lease.isValid, let state = cluster.current else { return nil }
+        let members = map.next(state.members, me: me, apiURL: config.local.restAPI.apiURL, at: now, ttl: settings.ttl)
+        if members == map.confirmed { return nil }
+        map.wrote(members, .unknown(StoreFailure(.unreachable, "it is being written")))
+        return members
+    }
+
+    func finishUpdate(_ members: [MemberName: String], _ outcome: WriteOutcome) {
+        map.wrote(members, outcome)
+        if case .written = outcome { published = members }
+    }
+}

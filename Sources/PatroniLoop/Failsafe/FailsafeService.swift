@@ -1,0 +1,96 @@
+// Failsafe mode: during a DCS outage, the primary keeps running for as long as all other members accept it.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class FailsafeService {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let failsafe: FailsafeMembership
+    private let observations: ObservationBuilder
+    private let publisher: StatusPublisher
+    private let board: StatusBoard
+    private let wakeUp: WakeUpSignal
+    private let peers: any Peers
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
+        leaseKeeper: LeaseKeeper, failsafe: FailsafeMembership, observations: ObservationBuilder,
+        publisher: StatusPublisher, board: StatusBoard, wakeUp: WakeUpSignal, peers: any Peers, time: any TimeSource,
+        log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.failsafe = failsafe
+        self.observations = observations
+        self.publisher = publisher
+        self.board = board
+        self.wakeUp = wakeUp
+        self.peers = peers
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Sends the failsafe request to `members`, and extends the lease if all of them accept it.
+    func check(_ members: [MemberName: String], by deadline: Moment, isolation: isolated any Actor = #isolation) async
+        -> Learned
+    {
+        let attempt = lease.current.question(at: now)
+        let own = publisher.member
+        let request = FailsafeNotice(
+            name: me, connectionURL: own.connectionURL, apiURL: own.apiURL,
+            slots: publisher.slotPositions(ownLSN: postgres.primaryLSN))
+        let answers = FailsafeAnswers(await peers.failsafe(request, to: members, by: deadline))
+        for reply in answers.replies { report(reply, from: members[reply.name] ?? "") }
+        let claim = leaseKeeper.extend(with: answers, to: attempt)
+        failsafe.recordCheck(answers)
+        board.publish()
+        return .failsafe(answers, claim)
+    }
+
+    /// Handles a primary's failsafe request. An acceptance is a promise, so it is recorded before it is returned.
+    func handle(_ request: FailsafeNotice, isolation: isolated any Actor = #isolation) -> FailsafeAnswer {
+        // A pending request for the leader lock might succeed, or might have succeeded already.
+        let isAcquiring = lease.current.isAsking
+        if let refusal = observations.situation.failsafeRefusal(to: request.name, isTakingTheKey: isAcquiring) {
+            return .refused(refusal)
+        }
+        leaseKeeper.recordPromise(
+            FailsafePromise(
+                leader: request.name, connectionURL: request.connectionURL, apiURL: request.apiURL,
+                slots: request.slots, until: now + settings.ttl))
+        board.publish()
+        return .accepted(postgres.status.running?.position, for: settings.ttl)
+    }
+
+    /// Records that `leader` does not rely on a promise by this member's previous agent process.
+    func handleStepDown(of leader: MemberName) {
+        failsafe.recordStepDown(of: leader)
+        if cluster.current?.isUnlocked == true { wakeUp.wake(.request) }
+    }
+
+    private func report(_ reply: FailsafeReply, from address: String) {
+        let endpoint = MemberURL.failsafe(address)
+        switch reply.answer {
+        case .accepted: log.info("Got response from \(reply.name) \(endpoint): Accepted")
+        case .refused(let text): log.info("Got response from \(reply.name) \(endpoint): \(text)")
+        case .silent(let reason): log.warning("Request failed to \(reply.name): POST \(endpoint) (\(reason))")
+        }
+    }
+}

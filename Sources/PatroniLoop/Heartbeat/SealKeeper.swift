@@ -1,0 +1,98 @@
+// The seal: a standby's durable commitment to accept no more WAL from an unresponsive leader.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class SealKeeper {
+    /// While a seal applies, this standby responds to the leader's heartbeats with the seal instead of a promise.
+    private(set) var current: Seal?
+    /// When the seal became complete, which requires that it is on disk and that the WAL receiver has exited.
+    private var completedAt: Moment?
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let leaderMonitor: LeaderMonitor
+    private let takeoverLists: TakeoverLists
+    private let replication: any ReplicationControl
+    private let host: any AgentHost
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, leaderMonitor: LeaderMonitor,
+        takeoverLists: TakeoverLists, replication: any ReplicationControl, host: any AgentHost, time: any TimeSource,
+        log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.leaderMonitor = leaderMonitor
+        self.takeoverLists = takeoverLists
+        self.replication = replication
+        self.host = host
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// The WAL position is final only if the status query began after the WAL receiver had exited.
+    private var isSealed: Bool { completedAt.map { $0 <= postgres.observedAt } ?? false }
+
+    /// The input for the rules of sealed failover.
+    var view: SealingView {
+        let allowances = takeoverLists.allowances
+        var view = SealingView()
+        view.missed = leaderMonitor.unresponsiveLeader
+        view.isMissedByAll = leaderMonitor.isUnresponsiveForAll
+        view.maySeal = cluster.current.map { leaderMonitor.allowsSeal(on: $0.takeoverList(settings)) } ?? false
+        view.seal = current
+        view.isSealed = isSealed
+        view.isHeard = allowances.isHeard(at: now)
+        view.isReplaced = allowances.isReplaced(me)
+        view.successor = allowances.successors.isReplaced(me) ? allowances.successors.list.leader : nil
+        return view
+    }
+
+    /// The entry for the member key. It is published in synchronous mode even without sealed failover, because voters also detach
+    /// from an unresponsive leader before they are counted. PostgreSQL before 13 would need a restart to detach.
+    var publishedState: SealingNotice? {
+        guard settings.isSynchronous || settings.takeoverKey != nil,
+            postgres.status.running?.version ?? 130_000 >= 130_000
+        else { return nil }
+        let seal = current.flatMap { isSealed && cluster.current.map($0.binds) == true ? $0 : nil }
+        return SealingNotice(missed: leaderMonitor.unresponsiveLeader, sealed: seal?.version)
+    }
+
+    /// Loads the seal of a previous agent process, which still binds this member.
+    func load() async {
+        guard let seal = await host.keptSeal(of: me, in: config.local.postgres.dataDirectory) else { return }
+        (current, completedAt) = (seal, nil)
+    }
+
+    /// Stops making promises, writes the seal to disk, and stops the WAL receiver, in that order.
+    func seal(_ seal: Seal) async {
+        // A heartbeat might have arrived since the rules decided.
+        guard let list = cluster.current?.takeoverList(settings), list.stamp == seal.version,
+            leaderMonitor.allowsSeal(on: list), leaderMonitor.leader == seal.leader
+        else { return }
+        if current == seal, completedAt != nil { return }
+        (current, completedAt) = (seal, nil)
+        let directory = config.local.postgres.dataDirectory
+        if let problem = await host.keep(seal, of: me, in: directory, by: now + .seconds(1), time: time) {
+            return log.error("the seal could not be kept, so it doesn't count: \(problem)")
+        }
+        do throws(JobFailure) { try await replication.stopReceiver(by: now + .seconds(1)) } catch {
+            return log.error("the WAL receiver could not be ended, so the seal doesn't count: \(error)")
+        }
+        completedAt = now
+    }
+}

@@ -1,0 +1,171 @@
+// Suspends the primary while another member might have taken over, to prevent split-brain.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class SuspensionController {
+    /// Shorter suspensions are not reported. A new agent always suspends PostgreSQL until its first DCS write has succeeded.
+    private static let reportingThreshold: Duration = .milliseconds(300)
+
+    private var state = SuspensionState()
+    private var isSignalling = false
+    private var isAbortingPromotion = false
+
+    private let config: ActiveConfiguration
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let takeoverLists: TakeoverLists
+    private let fencing: FencingController
+    private let board: StatusBoard
+    private let flightRecord: FlightRecordKeeper
+    private let postmaster: any PostmasterControl
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, memory: DecisionMemory, jobs: JobStatus, lease: LeaseStatus,
+        takeoverLists: TakeoverLists, fencing: FencingController, board: StatusBoard, flightRecord: FlightRecordKeeper,
+        postmaster: any PostmasterControl, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.memory = memory
+        self.jobs = jobs
+        self.lease = lease
+        self.takeoverLists = takeoverLists
+        self.fencing = fencing
+        self.board = board
+        self.flightRecord = flightRecord
+        self.postmaster = postmaster
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Since when PostgreSQL must be suspended, or nil if it is allowed to run.
+    var requiredSince: Moment? { state.requiredSince }
+    /// Whether PostgreSQL must be suspended or has not been resumed yet.
+    var isActive: Bool { state.isActive }
+    /// Whether all PostgreSQL processes have received the signal to suspend.
+    var isInEffect: Bool { state.isSignalled && !isSignalling }
+
+    /// Returns whether a status query that began at `start` might have failed because of the suspension.
+    func wasActive(since start: Moment) -> Bool { state.wasActive(since: start) }
+
+    /// Takes in the result of a status query.
+    func observe(isSuspended: Bool, isStopped: Bool) {
+        if isSuspended { state.inherit(at: now) }
+        if isStopped { state.markPostmasterExited() }
+    }
+
+    /// Clears the suspension of a former primary. It was stopped and restarts as a standby, which is not suspended.
+    func clearAfterDemotion() {
+        if memory.role != .primary, state.isActive, !jobs.isDemoting { state.markPostmasterExited() }
+    }
+
+    /// Suspends a primary, or stops a server that is being promoted.
+    func suspend(isolation: isolated any Actor = #isolation) async {
+        if jobs.isPromoting, lease.current.isPromotionTold { return await abortPromotion() }
+        guard state.requiredSince == nil, memory.role == .primary, !jobs.isDemoting else { return }
+        let start = now
+        state.begin(at: start)
+        await sendPendingSignals()
+        Task {
+            _ = isolation
+            await time.sleep(until: start + Self.reportingThreshold)
+            guard state.requiredSince == start else { return }
+            log.error(
+                "neither enough standbys nor the store answer, so another member may lead soon: PostgreSQL stands still until they do"
+            )
+            board.countSuspension()
+            flightRecord.record(.held)
+        }
+    }
+
+    /// Resumes PostgreSQL, unless it is being demoted or the lease has expired.
+    func resume() async {
+        if jobs.isDemoting || state.isInherited && !lease.isValid { return }
+        let start = state.end()
+        if start != nil { fencing.refreshDeadlines(isSuspended: isInEffect) }
+        await sendPendingSignals()
+        guard let start, !state.isActive else { return }
+        let duration = now - start
+        if duration < Self.reportingThreshold { return }
+        log.warning("PostgreSQL goes on after \(duration.words)")
+        flightRecord.record(.released(after: duration))
+    }
+
+    /// Suspends PostgreSQL again if one of its processes is running. Any program of the same user can send SIGCONT.
+    func verify() async {
+        let start = state.requiredSince
+        guard state.beginVerification(at: now), await postmaster.hasRunningProcesses(), state.requiredSince == start,
+            state.isSignalled, !jobs.isDemoting
+        else { return }
+        state.markSignalLost()
+        await sendPendingSignals()
+        log.error("a process of the suspended PostgreSQL was running, probably after a SIGCONT: suspended it again")
+    }
+
+    /// Starts PostgreSQL as a primary. A new postmaster would accept writes, so the start waits while a suspension is required.
+    func startPrimary(timeout: Duration) async throws(JobFailure) {
+        while lease.isValid, !settings.isPaused, !Permission.current.isCalledOff, takeoverLists.requiresSuspension {
+            if takeoverLists.allowances.successors.isReplaced(me) { throw JobFailure("another member has taken over") }
+            await time.sleep(until: now + .milliseconds(50))
+        }
+        state.markPostmasterExited()
+        fencing.refreshDeadlines(isSuspended: isInEffect)
+        try await postmaster.start(.primary, timeout: timeout)
+        guard state.requiredSince != nil else { return }
+        state.markSignalLost()
+        await sendPendingSignals()
+    }
+
+    /// Stops a suspended server before the agent exits in maintenance mode, which normally leaves PostgreSQL running. Nothing
+    /// would resume the server later, and resuming it now could cause split-brain.
+    func stopIfSuspended() async {
+        guard state.isActive, settings.isPaused else { return }
+        log.warning(
+            "stopping PostgreSQL before the agent exits: it is suspended, and another member might be the leader")
+        do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
+            log.error("could not stop the suspended PostgreSQL: \(error)")
+        }
+    }
+
+    /// A promotion cannot be revoked once it is signalled. The server has no clients yet, so it is stopped instead of suspended.
+    private func abortPromotion() async {
+        guard !isAbortingPromotion else { return }
+        isAbortingPromotion = true
+        log.error("neither enough standbys nor the store answer, so another member may lead soon: ending the promotion")
+        do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
+            log.error("PostgreSQL could not be stopped: \(error)")
+        }
+        isAbortingPromotion = false
+    }
+
+    /// Sends one signal at a time. Each goes to every process, so overlapping signals could leave some processes suspended.
+    private func sendPendingSignals() async {
+        guard !isSignalling else { return }
+        isSignalling = true
+        while let signal = state.pendingSignal {
+            if signal == .suspend {
+                state.markSuspended()
+                await postmaster.suspend()
+            } else if await postmaster.resume(before: lease.current.limitForTasks.end) {
+                state.markResumed(at: now)
+            } else {
+                // The lease has expired. If another member has become the leader, this server is stopped without being resumed.
+                break
+            }
+        }
+        isSignalling = false
+        if state.isSignalled { fencing.refreshDeadlines(isSuspended: true) }
+    }
+}

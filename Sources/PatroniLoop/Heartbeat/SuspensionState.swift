@@ -1,0 +1,70 @@
+// Whether PostgreSQL must be suspended, and which signal it has last received.
+
+import PatroniClusterModel
+import PatroniSupport
+
+struct SuspensionState {
+    enum Signal { case suspend, resume }
+
+    /// Since when PostgreSQL must be suspended, or nil if it is allowed to run.
+    private(set) var requiredSince: Moment?
+    /// The last signal to the running postmaster. Nil means unknown, because a previous agent process might have suspended it.
+    private var lastSignal: Signal?
+    /// A previous agent process suspended PostgreSQL for an unknown reason, so only a valid lease allows resuming it.
+    private(set) var isInherited = false
+    /// False once this agent has sent a signal or has observed the postmaster's exit.
+    private var canInherit = true
+    private var resumedAt: Moment?
+    private var verifiedAt: Moment?
+
+    /// Whether PostgreSQL must be suspended or has not been resumed yet.
+    var isActive: Bool { requiredSince != nil || lastSignal == .suspend }
+    /// Whether PostgreSQL must be suspended and the signal has been sent.
+    var isSignalled: Bool { requiredSince != nil && lastSignal == .suspend }
+
+    /// The signal that the running postmaster has yet to receive.
+    var pendingSignal: Signal? {
+        let required: Signal = requiredSince == nil ? .resume : .suspend
+        return lastSignal == required ? nil : required
+    }
+
+    /// Returns whether a status query that began at `start` might have failed because of the suspension.
+    func wasActive(since start: Moment) -> Bool { isActive || resumedAt.map { $0 >= start } == true }
+
+    mutating func begin(at now: Moment) { (requiredSince, verifiedAt) = (now, now) }
+
+    /// Returns when the suspension began, or nil if there was none.
+    mutating func end() -> Moment? {
+        isInherited = false
+        return requiredSince.take()
+    }
+
+    /// Adopts the suspension that a previous agent process has left behind.
+    mutating func inherit(at now: Moment) {
+        guard canInherit else { return }
+        if requiredSince == nil { begin(at: now) }
+        (lastSignal, isInherited, canInherit) = (.suspend, true, false)
+    }
+
+    mutating func markSuspended() { (lastSignal, canInherit) = (.suspend, false) }
+
+    mutating func markResumed(at now: Moment) {
+        if lastSignal == .suspend { resumedAt = now }
+        (lastSignal, canInherit) = (.resume, false)
+    }
+
+    /// Returns true once per heartbeat period while PostgreSQL should be suspended.
+    mutating func beginVerification(at now: Moment) -> Bool {
+        guard isSignalled, let last = verifiedAt, now - last >= Heartbeat.period else { return false }
+        verifiedAt = now
+        return true
+    }
+
+    /// Records that the last signal had no lasting effect, because there was no postmaster yet or another program has resumed it.
+    mutating func markSignalLost() { lastSignal = nil }
+
+    /// Resets the state, because the next postmaster starts unsuspended.
+    mutating func markPostmasterExited() {
+        (requiredSince, lastSignal, isInherited, canInherit) = (nil, nil, false, false)
+    }
+}

@@ -1,0 +1,124 @@
+// The two lists of standbys that can take over in a sealed failover (`/sync` and `successors`), and those standbys' promises.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Determines until when no standby can have taken over from this leader.
+final class TakeoverLists {
+    private(set) var allowances = WriteAllowances()
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let requests: RequestQueue
+    private let dcs: any ConfigurationStore
+    private let leaseGuard: any LeaseGuard
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, jobs: JobStatus,
+        requests: RequestQueue, dcs: any ConfigurationStore, leaseGuard: any LeaseGuard, time: any TimeSource,
+        log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.memory = memory
+        self.jobs = jobs
+        self.requests = requests
+        self.dcs = dcs
+        self.leaseGuard = leaseGuard
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Whether this member currently takes part in sealed failover, as the leader or as a standby.
+    var isSealedFailoverActive: Bool { settings.takeoverKey != nil && !settings.isPaused && !requests.isClosed }
+
+    /// Whether this leader's heartbeats carry a list version. A standby can seal only on a version that a heartbeat has carried.
+    var allowsSealing: Bool {
+        guard isSealedFailoverActive, settings.takeoverKey == .sync || leaseGuard.hasFencer else { return false }
+        return cluster.lastKnown?.sealingObstacle(settings)?.isEmptyList ?? true
+    }
+
+    /// Whether PostgreSQL must be suspended, because a standby might take over.
+    var requiresSuspension: Bool { allowances.mustHold(at: now, me) }
+
+    /// The members that are eligible for promotion and respond to heartbeats. An unresponsive standby is removed before its
+    /// promise expires, so that writes continue.
+    var desiredSuccessors: TakeoverList {
+        guard settings.takeoverKey == .successors, allowsSealing else { return .noSuccessors }
+        let others = cluster.lastKnown?.members.filter { $0.name != me && $0.mayLead } ?? []
+        let isPrimary = memory.role == .primary && !jobs.isPromoting
+        let names = allowances.successors.promising(among: isPrimary ? others.map(\.name) : [], at: now)
+        return TakeoverList(of: me, names, after: settings.takeoverSilence)
+    }
+
+    // MARK: The lists in the DCS
+
+    /// `start` is when the read of `state` began.
+    func observe(_ state: Cluster, requestedAt start: Moment) {
+        allowances.look(at: state, asked: start, answered: now, by: me, isPrimary: memory.role == .primary, settings)
+    }
+
+    /// Adopts the older lists of a restored DCS. No standby can take over on a version that has been lost, and an older list was
+    /// not written by a successor.
+    func revert(to restored: Cluster, requestedAt start: Moment) {
+        let lists = [(TakeoverList(restored.sync), allowances.sync), (restored.successors, allowances.successors)]
+        for (list, allowance) in lists where list.version.precedes(allowance.list.version) {
+            allowances.wrote(list, .written(list.version), answered: start)
+        }
+    }
+
+    func recordWrite(_ list: TakeoverList, _ outcome: WriteOutcome) { allowances.wrote(list, outcome, answered: now) }
+
+    func recordLockHeld(at requestTime: Moment) { allowances.leaderKeyWasOurs(at: requestTime) }
+
+    /// Replaces the key `successors` by compare-and-swap. The caller must pass the outcome to
+    /// ``HeartbeatService/listWasWritten(_:_:isolation:)``.
+    func writeSuccessors(_ new: TakeoverList, replacing old: TakeoverList, by deadline: Moment) async -> WriteOutcome {
+        let outcome = await dcs.writeSuccessors(new, ifVersion: old.version, by: deadline)
+        switch outcome {
+        case .written(let version):
+            if cluster.current?.successors == old { cluster.recordWrite(new.with(version)) }
+            guard new.standbys != old.standbys, old.isLed(by: me) else { break }
+            let names = new.standbys.map(\.text).joined(separator: ", ")
+            log.info(
+                names.isEmpty
+                    ? "no standby may take over before the lease ends"
+                    : "\(names) may take over after a silence of \(new.silence.wholeSeconds) s")
+        case .conflict: break
+        case .unknown(let failure): log.debug("the key successors could not be written: \(failure)")
+        }
+        return outcome
+    }
+
+    // MARK: Heartbeats
+
+    /// Returns the list version for the next heartbeats, or nil if sealing is not allowed. From this call on, that version limits
+    /// writes.
+    func exposeVersion() -> KeyVersion? {
+        guard allowsSealing, let key = settings.takeoverKey else { return nil }
+        return allowances.carried(key, at: now, by: me)
+    }
+
+    func recordPromise(by name: MemberName, for duration: Duration, sentAt sent: Moment) {
+        allowances.promised(by: name, for: min(duration, settings.heartbeatPromise), sent: sent)
+    }
+
+    /// Returns true if the refusal contradicts a promise that has not expired.
+    func recordRefusal(by name: MemberName, sentAt sent: Moment) -> Bool {
+        allowances.refused(by: name, sent: sent, at: now)
+    }
+
+    func recordHeartbeatsStopped() { allowances.rest() }
+}

@@ -1,0 +1,67 @@
+// Detects another agent that uses this member's name, and protects that agent's member key.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class MemberKeyGuard {
+    /// How long `GET /why` reports another agent after it was last seen.
+    private static let warningLifetime: Duration = .seconds(3600)
+
+    private var detector: DuplicateDetector
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let lease: LeaseStatus
+    private let dcs: any ConfigurationStore
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        instance: AgentInstance, config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache,
+        lease: LeaseStatus, dcs: any ConfigurationStore, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.lease = lease
+        self.dcs = dcs
+        self.time = time
+        self.log = log
+        detector = DuplicateDetector(instance)
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    var conflict: NameConflict? { detector.conflict }
+
+    var warning: String? { detector.report.flatMap { now - $0.at < Self.warningLifetime ? $0.text(me) : nil } }
+
+    /// Checks the state that the cycle has just read. Returns true if this agent is the duplicate.
+    func check() -> Bool {
+        detector.recordFirstStatus(postgres.status)
+        guard let state = cluster.current else { return false }
+        let previous = detector.report
+        let claimsLock = lease.isValid || lease.current.race != nil
+        detector.observe(state, me: me, claimsLock: claimsLock, at: now, ttl: settings.ttl)
+        if let report = detector.report, report != previous { log.error("\(report.text(me))") }
+        return detector.conflict == .duplicate
+    }
+
+    /// Prevents an older member key in a restored DCS from being mistaken for another agent's key.
+    func recordRollback() { detector.recordRollback() }
+
+    /// Writes the member key, unless it belongs to another agent.
+    func write(_ member: Member, by deadline: Moment) async -> WriteOutcome {
+        guard let value = detector.publication(of: member, over: cluster.current?.member(me)) else { return .conflict }
+        let outcome = await dcs.publishMember(value.json, by: deadline)
+        if outcome.isWritten { detector.recordWrite() }
+        return outcome
+    }
+}

@@ -1,0 +1,82 @@
+// Reacts to a DCS that has lost changes, for example after a restore from a backup. The rules in `RestoredDCS` decide on the recovery.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class RollbackHandler {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let lease: LeaseStatus
+    private let duplicates: MemberKeyGuard
+    private let syncPlanner: SyncPlanner
+    private let takeoverLists: TakeoverLists
+    private let dcs: any ConfigurationStore
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
+        duplicates: MemberKeyGuard, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists, dcs: any ConfigurationStore,
+        time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.lease = lease
+        self.duplicates = duplicates
+        self.syncPlanner = syncPlanner
+        self.takeoverLists = takeoverLists
+        self.dcs = dcs
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// The versions that any later read of the DCS must include.
+    var knownState: RollbackDetector {
+        var known = cluster.rollbackDetector
+        known.recordSyncVersion(syncPlanner.lastWrittenVersion)
+        return known
+    }
+
+    /// Discards the state that was derived from the lost changes. `start` is when the read of `restored` began.
+    func recordRollback(to restored: Cluster, requestedAt start: Moment) {
+        log.warning(
+            "the DCS has lost changes that this member has already seen: it was restored or re-created, or keys were deleted"
+        )
+        let deadline = reclaimDeadline
+        cluster.recordRollback(to: restored, at: now, ttl: settings.ttl, reclaimDeadline: deadline)
+        duplicates.recordRollback()
+        syncPlanner.reset()
+        if deadline != nil { takeoverLists.revert(to: restored, requestedAt: start) }
+    }
+
+    /// Replaces a "lost" result with "unknown" if a rollback explains it. A renewal can be the first request to reach a restored
+    /// DCS. The lease then remains valid, and the next cycle reclaims the lock.
+    func verifyRenewal(_ answer: LeaderKeyAnswer) async -> LeaderKeyAnswer {
+        guard case .lostTo = answer, reclaimDeadline != nil else { return answer }
+        let known = knownState
+        guard let state = try? await dcs.readNewest(by: now + .seconds(1)), known.isAhead(of: state) else {
+            return answer
+        }
+        return .unknown(StoreFailure(.unavailable, "the DCS has lost recent changes"))
+    }
+
+    /// Nil unless this member is the leader. In maintenance mode a primary remains the leader without a lease.
+    private var reclaimDeadline: Moment? {
+        guard !takeoverLists.allowances.isReplaced(me) else { return nil }
+        if let expiry = lease.expiry, now < expiry {
+            return max(expiry - settings.safetyMargin, min(expiry, now + .seconds(1)))
+        }
+        let isLeader = settings.isPaused && postgres.status.isPrimary && cluster.lastWithLeader?.leaderName == me
+        return isLeader ? now + settings.retryTimeout : nil
+    }
+}

@@ -1,0 +1,79 @@
+// Requests the checkpoints that follow a promotion and precede a planned stop.
+
+import Logging
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class Checkpointer {
+    private var isCheckpointing = false
+
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let lease: LeaseStatus
+    private let requests: RequestQueue
+    private let wakeUp: WakeUpSignal
+    private let postmaster: any PostmasterControl
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, lease: LeaseStatus, requests: RequestQueue,
+        wakeUp: WakeUpSignal, postmaster: any PostmasterControl, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.postgres = postgres
+        self.lease = lease
+        self.requests = requests
+        self.wakeUp = wakeUp
+        self.postmaster = postmaster
+        self.time = time
+        self.log = log
+    }
+
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Runs a checkpoint in the background if none has followed the promotion. pg_rewind on other members reads this server's
+    /// timeline from the checkpoint (HA-130). The condition comes from the server, because a previous agent process might have
+    /// promoted it.
+    func checkpointIfPromoted(isolation: isolated any Actor = #isolation) {
+        guard postgres.latest.awaitsCheckpoint, lease.isValid, !isCheckpointing else { return }
+        isCheckpointing = true
+        Task {
+            _ = isolation
+            while postgres.latest.awaitsCheckpoint, !requests.isClosed {
+                do throws(JobFailure) {
+                    try await postmaster.checkpoint(by: now + .seconds(600))
+                    break
+                } catch {
+                    log.warning("checkpoint after promotion failed: \(error)")
+                    await time.sleep(until: now + postgres.retryDelay(loopWait: settings.loopWait))
+                }
+            }
+            isCheckpointing = false
+            wakeUp.wake(.checkpoint)
+        }
+    }
+
+    /// Runs a checkpoint so that the following shutdown is short. Clients can still write, so the wait ends before the lease
+    /// expires.
+    func checkpointBeforeStop() async {
+        let deadline = now + settings.ttl
+        let checkpoint = Task { [postmaster] () -> JobFailure? in
+            do throws(JobFailure) { try await postmaster.checkpoint(by: deadline) } catch { return error }
+            return nil
+        }
+        defer { checkpoint.cancel() }
+        while now < deadline, !lease.isAboutToExpire {
+            let nextCheck = now + .milliseconds(250)
+            guard let failure = await abandoning(by: nextCheck, time: time, { await checkpoint.value }) else {
+                continue
+            }
+            if let failure { log.warning("checkpoint before stopping failed, the stop takes longer: \(failure)") }
+            return
+        }
+        log.warning("no time left for a checkpoint before stopping")
+    }
+}

@@ -1,0 +1,59 @@
+// Verifies that another copy of the data exists before this member's data directory is deleted.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class DataDeletionCheck {
+    private let config: ActiveConfiguration
+    private let lease: LeaseStatus
+    private let dcs: any ConfigurationStore
+    private let monitor: any ServerMonitoring
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, lease: LeaseStatus, dcs: any ConfigurationStore, monitor: any ServerMonitoring,
+        time: any TimeSource
+    ) {
+        self.config = config
+        self.lease = lease
+        self.dcs = dcs
+        self.monitor = monitor
+        self.time = time
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Returns nil if the data can be deleted and cloned from `source`, or the reason why it must be kept.
+    func reasonToKeepData(cloningFrom source: CloneSource) async -> String? {
+        await obstacle(for: source).map { "nothing is thrown away, as \($0)" }
+    }
+
+    /// The leader might have failed since the rules decided, and this member might be its successor. This member might even hold
+    /// the leader lock already, through a request whose response was lost.
+    private func obstacle(for source: CloneSource) async -> String? {
+        let sourceName: MemberName
+        switch source {
+        case .remote:
+            do throws(JobFailure) { _ = try settings.requireRemoteSource() } catch { return error.explanation }
+            return nil
+        case .noLeader: return "nobody leads"
+        case .leader(let name), .replica(let name): sourceName = name
+        }
+        if lease.current.isAsking { return "this member has asked for the leader key" }
+        let state: Cluster
+        do throws(StoreFailure) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+            return "the store doesn't say who leads: \(error)"
+        }
+        guard let leader = state.leader?.name else { return "nobody leads" }
+        if leader == me { return "this member leads" }
+        if state.sync.leader?.matches(me) == true { return "\(leader) has not taken over in /sync yet" }
+        guard let member = state.member(sourceName) else { return "\(sourceName) is not in the store any more" }
+        let isAlive = await monitor.isReachable(member, by: now + Timeouts.query)
+        return isAlive ? nil : "\(sourceName) gives no sign of life"
+    }
+}

@@ -1,0 +1,88 @@
+// Demotes a primary. PostgreSQL always stops accepting writes before the leader lock is released.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class Demoter {
+    private let memory: DecisionMemory
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let shutdown: ShutdownCoordinator
+    private let checkpointer: Checkpointer
+    private let postmaster: any PostmasterControl
+    private let archiver: any WALArchiving
+    private let callbacks: any RoleCallbacks
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        memory: DecisionMemory, lease: LeaseStatus, leaseKeeper: LeaseKeeper, shutdown: ShutdownCoordinator,
+        checkpointer: Checkpointer, postmaster: any PostmasterControl, archiver: any WALArchiving,
+        callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
+    ) {
+        self.memory = memory
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.shutdown = shutdown
+        self.checkpointer = checkpointer
+        self.postmaster = postmaster
+        self.archiver = archiver
+        self.callbacks = callbacks
+        self.time = time
+        self.log = log
+    }
+
+    private var now: Moment { time.now }
+
+    func demote(_ demotion: Demotion, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        switch demotion {
+        case .graceful:
+            await checkpointer.checkpointBeforeStop()
+            try await shutdown.stopForDemotion(.handingOver)
+        case .offline: try await stopBeforeLeaseExpires(demotion.stopMode)
+        case .immediate:
+            // A hung server is killed, so that the next primary does not have to wait for it.
+            try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop)
+            await leaseKeeper.release(lastLSN: nil)
+        case .toStandbyCluster: try await demoteToStandbyCluster()
+        case .immediateWithoutKey:
+            leaseKeeper.abandon()
+            try await stopBeforeLeaseExpires(demotion.stopMode)
+        }
+        leaseKeeper.record(.writesStopped)
+        await callbacks.stopped(as: memory.role)
+    }
+
+    /// Stops PostgreSQL in `mode`, and escalates to immediate mode when the lease is about to expire.
+    private func stopBeforeLeaseExpires(_ mode: StopMode) async throws(JobFailure) {
+        var escalation = now + .seconds(2)
+        var deadline = escalation + .seconds(2)
+        if let expiry = lease.expiry {
+            escalation = max(expiry - Timeouts.stopMargin, now + .milliseconds(500))
+            deadline = max(expiry - .seconds(1), escalation + .milliseconds(500))
+        }
+        do throws(JobFailure) {
+            try await postmaster.stop(mode, by: escalation)
+        } catch {
+            log.error("PostgreSQL did not stop in time, stopping it the hard way: \(error)")
+            try await postmaster.stop(.immediate, by: max(deadline, now + .milliseconds(500)))
+        }
+    }
+
+    /// The other site continues from this primary's last WAL record, so it must receive that record by streaming or from the
+    /// archive (HA-144, HA-407).
+    private func demoteToStandbyCluster(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        let isArchiving = await archiver.isArchiving(by: now + .seconds(5))
+        try await shutdown.stopForDemotion(.becomingStandby(isArchiving: isArchiving))
+        guard isArchiving else {
+            return log.info("Not archiving latest checkpoint WAL file. Archiving is not configured.")
+        }
+        do throws(JobFailure) {
+            try await archiver.archiveShutdownSegment(by: now + .seconds(60))
+        } catch { log.error("Failed to archive WAL file with the shutdown checkpoint: \(error)") }
+    }
+}

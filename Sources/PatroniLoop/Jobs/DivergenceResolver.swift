@@ -1,0 +1,88 @@
+// Detects that this member's timeline has diverged from the leader's, and rewinds it.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class DivergenceResolver {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let memory: DecisionMemory
+    private let postmaster: any PostmasterControl
+    private let rewinder: any Rewinding
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, postmaster: any PostmasterControl,
+        rewinder: any Rewinding, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.memory = memory
+        self.postmaster = postmaster
+        self.rewinder = rewinder
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    func check(against source: HistorySource) async throws(JobFailure) -> Divergence {
+        guard case .member(let leader) = source else {
+            return await rewinder.divergence(from: try settings.requireRemoteSource())
+        }
+        let member = try cluster.requireMember(leader)
+        return await rewinder.divergence(from: member)
+    }
+
+    /// Throws if a former primary has WAL that the leader lacks. In maintenance mode the rules neither check for that nor rewind.
+    func checkFormerPrimary() async throws(JobFailure) {
+        guard memory.role == .primary || memory.role == .demoted, let leader = cluster.current?.leaderMember,
+            leader.name != me
+        else { return }
+        switch await rewinder.divergence(from: leader) {
+        // If the result is unknown, for example for a clone that has never started, a divergence shows when streaming begins.
+        case .none, .unknown: return
+        case .unchecked, .diverged, .rewindFailed, .needsCopy:
+            throw JobFailure(
+                "\(leader.name) leads and has another history: end maintenance mode, then this member is rewound or copied"
+            )
+        }
+    }
+
+    /// Stops PostgreSQL and runs pg_rewind. A temporary problem is reported as `cancelled`, because the rules might delete the
+    /// data directory after a failure (HA-245).
+    func rewind(from source: HistorySource) async throws(JobFailure) -> JobOutcome {
+        let upstream = cluster.upstream(for: source.member.map(FollowTarget.member) ?? .remote, settings)
+        if upstream == .nobody {
+            log.warning("pg_rewind will be tried again: \(source) is not in the store just now")
+            return .cancelled
+        }
+        do throws(JobFailure) { try await postmaster.stop(.fast, by: now + .seconds(60)) } catch {
+            log.warning("no pg_rewind yet: \(error)")
+            return .cancelled
+        }
+        switch await runRewind(from: upstream) {
+        case .rewound: return .succeeded
+        case .failed(let reason, isFinal: true): throw JobFailure(reason)
+        case .failed(let reason, isFinal: false), .notNow(let reason):
+            log.warning("pg_rewind will be tried again: \(reason)")
+            return .cancelled
+        case .cancelled: return .cancelled
+        }
+    }
+
+    private func runRewind(from upstream: Upstream) async -> RewindOutcome {
+        switch upstream {
+        case .nobody: .cancelled
+        case .member(let member): await rewinder.rewind(from: member)
+        case .remote(let remote): await rewinder.rewind(from: remote)
+        }
+    }
+}

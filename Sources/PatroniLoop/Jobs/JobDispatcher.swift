@@ -1,0 +1,66 @@
+// Maps each kind of job to the component that executes it.
+
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+
+final class JobDispatcher {
+    private let jobRunner: JobRunner
+    private let lifecycle: PostgresLifecycle
+    private let promoter: Promoter
+    private let demoter: Demoter
+    private let provisioner: DataProvisioner
+    private let divergence: DivergenceResolver
+    private let upgradeCoordinator: UpgradeCoordinator
+
+    init(
+        jobRunner: JobRunner, lifecycle: PostgresLifecycle, promoter: Promoter, demoter: Demoter,
+        provisioner: DataProvisioner, divergence: DivergenceResolver, upgradeCoordinator: UpgradeCoordinator
+    ) {
+        self.jobRunner = jobRunner
+        self.lifecycle = lifecycle
+        self.promoter = promoter
+        self.demoter = demoter
+        self.provisioner = provisioner
+        self.divergence = divergence
+        self.upgradeCoordinator = upgradeCoordinator
+    }
+
+    /// Starts a job. Returns its future outcome, or nil if another job is current. `allowsDataDeletion` is true if an operator has
+    /// requested a reinitialization.
+    @discardableResult
+    func start(_ job: Job, allowsDataDeletion: Bool = false, isolation: isolated any Actor = #isolation)
+        -> PendingAnswer<JobOutcome>?
+    {
+        jobRunner.start(job) { await self.execute(job, allowsDataDeletion: allowsDataDeletion, isolation: isolation) }
+    }
+
+    private func execute(_ job: Job, allowsDataDeletion: Bool, isolation: isolated any Actor = #isolation) async
+        -> JobOutcome
+    {
+        do throws(JobFailure) {
+            switch job {
+            case .start(let mode): try await lifecycle.start(mode)
+            case .restart(let timeout): try await lifecycle.restart(timeout: timeout)
+            case .follow(let target, let restart): try await lifecycle.follow(target, restart: restart)
+            case .copySlots(let names, let leader): try await lifecycle.copySlots(names, from: leader)
+            case .promote: return try await promoter.promote()
+            case .demote(let demotion): try await demoter.demote(demotion)
+            case .bootstrap: try await provisioner.bootstrap()
+            case .bootstrapStandbyLeader: try await provisioner.bootstrapStandbyLeader()
+            case .clone(let source): try await provisioner.clone(from: source)
+            case .reinitialize where provisioner.hasPreUpgradeData,
+                .reinitializeFromLeader where provisioner.hasPreUpgradeData:
+                try await provisioner.replacePreUpgradeData(allowsDeletion: allowsDataDeletion)
+            case .reinitialize(let source): try await provisioner.reinitialize(from: source)
+            case .reinitializeFromLeader(let leader): try await provisioner.reinitialize(fromLeader: leader)
+            case .checkDivergence(let source): return .divergence(try await divergence.check(against: source))
+            case .rewind(let source): return try await divergence.rewind(from: source)
+            case .upgrade: try await upgradeCoordinator.upgrade()
+            }
+            return .succeeded
+        } catch {
+            return .failed(error.explanation)
+        }
+    }
+}

@@ -1,0 +1,150 @@
+// The jobs that start, restart or reconfigure PostgreSQL, and the callbacks that follow them.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class PostgresLifecycle {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let lease: LeaseStatus
+    private let observations: ObservationBuilder
+    private let suspension: SuspensionController
+    private let syncReplication: SyncReplicationManager
+    private let syncPlanner: SyncPlanner
+    private let publisher: StatusPublisher
+    private let walReceiver: WALReceiverMonitor
+    private let divergence: DivergenceResolver
+    private let citusWorker: CitusWorker
+    private let postmaster: any PostmasterControl
+    private let replication: any ReplicationControl
+    private let slots: any SlotManaging
+    private let callbacks: any RoleCallbacks
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        lease: LeaseStatus, observations: ObservationBuilder, suspension: SuspensionController,
+        syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner, publisher: StatusPublisher,
+        walReceiver: WALReceiverMonitor, divergence: DivergenceResolver, citusWorker: CitusWorker,
+        postmaster: any PostmasterControl, replication: any ReplicationControl, slots: any SlotManaging,
+        callbacks: any RoleCallbacks, time: any TimeSource
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.lease = lease
+        self.observations = observations
+        self.suspension = suspension
+        self.syncReplication = syncReplication
+        self.syncPlanner = syncPlanner
+        self.publisher = publisher
+        self.walReceiver = walReceiver
+        self.divergence = divergence
+        self.citusWorker = citusWorker
+        self.postmaster = postmaster
+        self.replication = replication
+        self.slots = slots
+        self.callbacks = callbacks
+        self.time = time
+    }
+
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    func start(_ mode: StartMode, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        switch mode {
+        case .primary:
+            await syncReplication.prepareForPrimaryStart()
+            try await suspension.startPrimary(timeout: settings.primaryStartTimeout)
+            syncPlanner.beginGracePeriod()
+            await callbacks.started(as: .primary)
+        case .standby(let target):
+            let wasLeader = memory.role == .demoted || memory.role == .primary || memory.role == .standbyLeader
+            try await startStandby(
+                following: cluster.upstream(for: target, settings), as: .replica, isRoleChange: wasLeader)
+        case .standbyLeader:
+            let isRoleChange = postgres.isStartAnnounced && memory.role != .standbyLeader
+            try await startStandby(
+                following: .remote(try settings.requireRemoteSource()), as: .standbyLeader, isRoleChange: isRoleChange)
+        }
+        postgres.markStartAnnounced()
+    }
+
+    /// Runs the start callback once for a server that was already running when the agent started (HA-303).
+    func announceRunningServer() async {
+        guard !postgres.isStartAnnounced, memory.current.bootstrap == .notOurs, let running = postgres.status.running
+        else { return }
+        postgres.markStartAnnounced()
+        await callbacks.started(as: running.isPrimary ? .primary : standbyRole)
+    }
+
+    func restart(timeout: Duration?, isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        let situation = observations.situation
+        let asPrimary = situation.restartsAsPrimary
+        if postgres.status == .stopped {
+            if asPrimary {
+                await syncReplication.prepareForPrimaryStart()
+            } else {
+                try await divergence.checkFormerPrimary()
+            }
+        }
+        if !asPrimary { await publisher.beginSyncOptOut() }
+        defer { publisher.endSyncOptOut() }
+        let role = asPrimary ? .primary : standbyRole
+        let upstream = asPrimary ? nil : cluster.upstream(for: situation.followTarget, settings)
+        let isLeader = asPrimary && lease.isValid
+        if isLeader { await citusWorker.pauseClients() }
+        try await postmaster.stop(.fast, by: nil)
+        let timeout = timeout ?? settings.primaryStartTimeout
+        if let upstream {
+            try await postmaster.start(.standby(upstream), timeout: timeout)
+        } else {
+            try Permission.current.requireLeadership(at: now)
+            try await suspension.startPrimary(timeout: timeout)
+            syncPlanner.beginGracePeriod()
+        }
+        if isLeader { citusWorker.notifyCoordinator(.afterPromote) }
+        walReceiver.recordServerStart()
+        await callbacks.restarted(as: role)
+    }
+
+    /// Changes the upstream server. The role is unchanged, so the reload or restart callback runs (HA-305, HA-306).
+    func follow(_ target: FollowTarget, restart: Bool) async throws(JobFailure) {
+        try await replication.follow(cluster.upstream(for: target, settings), restart: restart)
+        if restart {
+            await callbacks.restarted(as: memory.role)
+        } else {
+            await callbacks.reloaded(as: memory.role)
+        }
+    }
+
+    /// Copies logical slots from the leader, which requires a restart.
+    func copySlots(_ names: [String], from leader: MemberName) async throws(JobFailure) {
+        guard let member = cluster.current?.member(leader) else {
+            throw JobFailure("\(leader) is not in the store any more")
+        }
+        let upstream = observations.desiredUpstream()
+        await publisher.beginSyncOptOut()
+        defer { publisher.endSyncOptOut() }
+        try await slots.copySlots(names, from: member, following: upstream)
+        walReceiver.recordServerStart()
+        await callbacks.restarted(as: .replica)
+    }
+
+    private var standbyRole: MemberRole { memory.role == .standbyLeader ? .standbyLeader : .replica }
+
+    private func startStandby(following upstream: Upstream, as role: MemberRole, isRoleChange: Bool)
+        async throws(JobFailure)
+    {
+        try await postmaster.start(.standby(upstream), timeout: config.local.postgres.startTimeout)
+        walReceiver.recordServerStart()
+        if isRoleChange { await callbacks.roleChanged(to: role) } else { await callbacks.started(as: role) }
+    }
+}

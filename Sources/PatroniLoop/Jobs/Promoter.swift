@@ -1,0 +1,243 @@
+// Promotes this member by executing the steps of the `Promotion` state machine.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class Promoter {
+    /// PostgreSQL first replays all received WAL, so the promotion has no effective timeout. The rules cancel a promotion that
+    /// stalls while another candidate is available.
+    private static let promotionTimeout: Duration = .seconds(365 * 86_400)
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let takeoverLists: TakeoverLists
+    private let heartbeats: HeartbeatService
+    private let syncReplication: SyncReplicationManager
+    private let syncPlanner: SyncPlanner
+    private let upgradePlan: UpgradePlanClient
+    private let citusWorker: CitusWorker
+    private let flightRecord: FlightRecordKeeper
+    private let dcs: any ConfigurationStore
+    private let postmaster: any PostmasterControl
+    private let replication: any ReplicationControl
+    private let leaseGuard: any LeaseGuard
+    private let callbacks: any RoleCallbacks
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        jobs: JobStatus, lease: LeaseStatus, leaseKeeper: LeaseKeeper, takeoverLists: TakeoverLists,
+        heartbeats: HeartbeatService, syncReplication: SyncReplicationManager, syncPlanner: SyncPlanner,
+        upgradePlan: UpgradePlanClient, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper,
+        dcs: any ConfigurationStore, postmaster: any PostmasterControl, replication: any ReplicationControl,
+        leaseGuard: any LeaseGuard, callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.takeoverLists = takeoverLists
+        self.heartbeats = heartbeats
+        self.syncReplication = syncReplication
+        self.syncPlanner = syncPlanner
+        self.upgradePlan = upgradePlan
+        self.citusWorker = citusWorker
+        self.flightRecord = flightRecord
+        self.dcs = dcs
+        self.postmaster = postmaster
+        self.replication = replication
+        self.leaseGuard = leaseGuard
+        self.callbacks = callbacks
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    func promote(isolation: isolated any Actor = #isolation) async throws(JobFailure) -> JobOutcome {
+        var record = PromotionRecord(at: now, time.wallTime)
+        var promotion = Promotion()
+        while true {
+            let step = promotion.next()
+            if case .finished(let result) = step {
+                flightRecord.record(.promotion(record))
+                switch result {
+                case .succeeded: return .succeeded
+                case .postponed(let reason):
+                    log.warning("Postponing promotion because \(reason)")
+                    return .cancelled
+                case .failed(let reason): throw JobFailure(reason)
+                }
+            }
+            let start = now
+            // The script, the DCS or the whole host might have been frozen for longer than the lease.
+            let refusal = step.needsLease ? Permission.current.refusal(at: start, asPrimary: true) : nil
+            let event = if let refusal { Promotion.Event.refused(refusal) } else { await execute(step) }
+            record.note(PromotionRecord.Step(step, event, began: start, took: now - start))
+            promotion.learn(event)
+        }
+    }
+
+    private func execute(_ step: Promotion.Step, isolation: isolated any Actor = #isolation) async -> Promotion.Event {
+        switch step {
+        case .armGuards: return await leaseGuard.obstacle.map { .guardsMissing($0) } ?? .guardsArmed
+        case .runScript: return await callbacks.runPrePromote().map { .scriptFailed($0) } ?? .scriptEnded
+        case .askStore: return await verifyRace()
+        case .writeSync(let state, let version): return await claimSyncKey(state, ifVersion: version)
+        case .setNames(let names): return await setInitialNames(names)
+        case .claimTimeline: return await claimTimeline()
+        case .promote(let claim): return await promoteServer(claim)
+        case .stopServer:
+            do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + Timeouts.immediateStop) } catch {
+                log.error("PostgreSQL was not promoted in time, and could not be stopped: \(error)")
+                return .serverNotStopped(error.explanation)
+            }
+            return .serverStopped
+        case .releaseKey:
+            // A cancelled job must not release a lock that was acquired in a later race.
+            if !Permission.current.isCalledOff { await leaseKeeper.release(lastLSN: nil) }
+            return .keyReleased
+        case .pause(let duration):
+            await time.sleep(until: now + duration)
+            return .paused
+        case .finished: return .paused
+        }
+    }
+
+    /// Verifies that no other member has been the leader since the race began. This host might have been frozen between reading
+    /// the DCS and acquiring the lock, for long enough that another member was promoted and failed. The result remains valid while
+    /// this member holds the lock.
+    private func verifyRace(isolation: isolated any Actor = #isolation) async -> Promotion.Event {
+        var state = cluster.lastKnown
+        if let race = lease.current.race, race.isDoubtful {
+            let newest: Cluster
+            do throws(StoreFailure) { newest = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                return .storeSilent(error)
+            }
+            if let change = race.change(in: newest) { return .somebodyHasLed(change) }
+            leaseKeeper.record(.raceVerified)
+            state = newest
+            if let refusal = Permission.current.refusal(at: now, asPrimary: true) { return .refused(refusal) }
+        }
+        if let obstacle = await revokeFormerSuccessors(in: state) { return obstacle }
+        syncPlanner.resetForPromotion()
+        let sync = (lease.current.race?.sync ?? cluster.current?.sync ?? .none).promised(syncPlanner.hasPreparedNames)
+        return .nobodyHasLed(
+            Promotion.Terms(
+                me: me, settings: settings, sync: sync, canWaitForAny: postgres.status.running?.version ?? 0 >= 100_000)
+        )
+    }
+
+    /// Replaces the former leader's successor list, because a standby that has sealed on it could still take the leader lock.
+    /// Returns nil on success.
+    private func revokeFormerSuccessors(in initial: Cluster?, isolation: isolated any Actor = #isolation) async
+        -> Promotion.Event?
+    {
+        var state = initial
+        for _ in 0..<3 {
+            guard let list = state?.successors, list.leader != nil else { return nil }
+            if list.isLed(by: me), list.standbys.isEmpty, !takeoverLists.allowances.successors.isExposed { return nil }
+            guard state?.leader?.name == me else { return .somebodyHasLed("the leader key has changed hands") }
+            let own = takeoverLists.desiredSuccessors
+            let outcome = await takeoverLists.writeSuccessors(own, replacing: list, by: lease.dcsDeadline())
+            await heartbeats.listWasWritten(own, outcome)
+            switch outcome {
+            case .written: return nil
+            case .unknown(let failure): return .storeSilent(failure)
+            case .conflict:
+                do throws(StoreFailure) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                    return .storeSilent(error)
+                }
+            }
+        }
+        return .somebodyHasLed("the key successors keeps changing")
+    }
+
+    private func claimSyncKey(
+        _ state: SyncState, ifVersion version: KeyVersion?, isolation: isolated any Actor = #isolation
+    ) async -> Promotion.Event {
+        if lease.current.race?.taken == state {
+            syncPlanner.recordWrite(.written(nil))
+            return .syncWritten(.written(nil), isOurs: true)
+        }
+        let outcome = await syncReplication.writeSyncKey(state, ifVersion: version)
+        // If the key already names this member, the conflict is with its own earlier write, whose response was lost.
+        let isOwnWrite =
+            outcome == .conflict && cluster.current?.sync.leader == me && cluster.current?.sync.version != version
+        if outcome.isWritten || isOwnWrite { leaseKeeper.record(.syncKeyOwned) }
+        return .syncWritten(outcome, isOurs: isOwnWrite)
+    }
+
+    private func setInitialNames(_ names: SynchronousNames?) async -> Promotion.Event {
+        guard let names else {
+            return await syncReplication.restoreConfiguredNames() ? .namesSet : .namesNotSet("they stay as they were")
+        }
+        do throws(JobFailure) { try await syncReplication.applyForPromotion(names) } catch {
+            // The configuration of a standby that was found running cannot be written until its upstream has been set once.
+            if settings.isSynchronousModeStrict { try? await replication.follow(.nobody, restart: false) }
+            return .namesNotSet(error.explanation)
+        }
+        return .namesSet
+    }
+
+    /// Reserves the next timeline ID. The DCS rejects a claim that is based on a stale read, in which case the claim is retried.
+    private func claimTimeline() async -> Promotion.Event {
+        if let obstacle = await upgradePlan.takeOverPendingUpgrade() { return .timelineNotClaimed(obstacle) }
+        var state = cluster.current
+        for _ in 0..<3 {
+            let claim = TimelineClaim(
+                own: postgres.status.running?.timeline ?? Timeline(1), in: state,
+                wasStandbyCluster: memory.role == .standbyLeader)
+            switch await dcs.claimTimeline(claim.new, after: state?.claimedTimeline, by: lease.dcsDeadline()) {
+            case .written:
+                cluster.recordClaim(of: claim.new)
+                return .timelineClaimed(claim)
+            case .unknown(let failure): return .timelineNotClaimed("\(failure)")
+            case .conflict:
+                do throws(StoreFailure) { state = try await dcs.readNewest(by: lease.dcsDeadline()) } catch {
+                    return .timelineNotClaimed("\(error)")
+                }
+            }
+        }
+        return .timelineNotClaimed("others claim timelines faster")
+    }
+
+    private func promoteServer(_ claim: TimelineClaim, isolation: isolated any Actor = #isolation) async
+        -> Promotion.Event
+    {
+        jobs.markIrreversible()
+        citusWorker.notifyCoordinator(.beforePromote)
+        let onSignalled = bindToActor { await self.promotionWasSignalled(isolation: isolation) }
+        do throws(JobFailure) {
+            try await postmaster.promote(claim, by: now + Self.promotionTimeout, onSignalled: onSignalled)
+        } catch {
+            // The error is logged here, because the next step releases the lock, which cancels this job.
+            if !Permission.current.isCalledOff { log.error("PostgreSQL was not promoted: \(error)") }
+            let wasSignalled = lease.current.isPromotionTold && !Permission.current.isCalledOff
+            return .promotionFailed(error.explanation, wasTold: wasSignalled)
+        }
+        syncPlanner.beginGracePeriod()
+        return .promoted
+    }
+
+    private func promotionWasSignalled(isolation: isolated any Actor = #isolation) async {
+        if !Permission.current.isCalledOff { leaseKeeper.record(.promotionSignalled) }
+        await callbacks.roleChanged(to: .promoted)
+    }
+}

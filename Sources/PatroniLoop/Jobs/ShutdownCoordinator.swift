@@ -1,0 +1,184 @@
+// Stops PostgreSQL cleanly and hands over the leader lock, by executing the steps of the `Shutdown` state machine.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class ShutdownCoordinator {
+    /// The result of the latest stop request. It has no value while PostgreSQL is stopping.
+    private typealias StopResult = PendingAnswer<Result<Void, JobFailure>>
+
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let jobRunner: JobRunner
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let observations: ObservationBuilder
+    private let postgresObserver: PostgresObserver
+    private let suspension: SuspensionController
+    private let publisher: StatusPublisher
+    private let board: StatusBoard
+    private let citusWorker: CitusWorker
+    private let flightRecord: FlightRecordKeeper
+    private let dcs: any ConfigurationStore
+    private let peers: any Peers
+    private let postmaster: any PostmasterControl
+    private let monitor: any ServerMonitoring
+    private let callbacks: any RoleCallbacks
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory, jobs: JobStatus,
+        jobRunner: JobRunner, lease: LeaseStatus, leaseKeeper: LeaseKeeper, observations: ObservationBuilder,
+        postgresObserver: PostgresObserver, suspension: SuspensionController, publisher: StatusPublisher,
+        board: StatusBoard, citusWorker: CitusWorker, flightRecord: FlightRecordKeeper, dcs: any ConfigurationStore,
+        peers: any Peers, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
+        callbacks: any RoleCallbacks, time: any TimeSource, log: Logger
+    ) {
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+        self.jobRunner = jobRunner
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.observations = observations
+        self.postgresObserver = postgresObserver
+        self.suspension = suspension
+        self.publisher = publisher
+        self.board = board
+        self.citusWorker = citusWorker
+        self.flightRecord = flightRecord
+        self.dcs = dcs
+        self.peers = peers
+        self.postmaster = postmaster
+        self.monitor = monitor
+        self.callbacks = callbacks
+        self.time = time
+        self.log = log
+    }
+
+    private var now: Moment { time.now }
+
+    /// Shuts down before the agent exits (HA-012 to HA-015). In maintenance mode PostgreSQL keeps running. `isHalted` is true if
+    /// the rules have stopped the agent because of a fatal condition.
+    func shutDown(_ purpose: Shutdown.Purpose, isHalted: Bool, isolation: isolated any Actor = #isolation) async {
+        if !isHalted { await publisher.beginSyncOptOut() }
+        let renewal = leaseKeeper.startRenewing()
+        let result = await run(observations.current(), purpose: purpose)
+        renewal.cancel()
+        if let text = result.text { log.info("\(text)") }
+        if purpose != .neverJoined { await suspension.stopIfSuspended() }
+        if case .stopFailed = result { return }
+        leaseKeeper.record(.fencingUnneeded)
+        if case .stopped = result { await callbacks.stopped(as: memory.role) }
+    }
+
+    /// Stops the primary as part of the running demotion job.
+    func stopForDemotion(_ purpose: Shutdown.Purpose, isolation: isolated any Actor = #isolation)
+        async throws(JobFailure)
+    {
+        let result = await run(observations.current(ignoringJob: true), purpose: purpose)
+        if case .stopFailed(let reason) = result { throw JobFailure(reason) }
+    }
+
+    private func run(_ observation: Observation, purpose: Shutdown.Purpose, isolation: isolated any Actor = #isolation)
+        async -> Shutdown.Ending
+    {
+        var record = ShutdownRecord(observation, purpose: purpose)
+        var shutdown = record.beginning
+        let wasLeader = lease.isValid
+        // The result is local, because the agent's shutdown can overlap a demotion that is still waiting for PostgreSQL to exit.
+        let stopResult = StopResult()
+        var hasCheckpoint = false
+        while true {
+            let step = shutdown.next()
+            let start = now
+            let event: Shutdown.Event
+            switch step {
+            case .cancelJob:
+                await jobRunner.cancel()
+                event = .jobEnded
+            case .orderStop(let mode):
+                if wasLeader, postgres.status.isPrimary, purpose == .handingOver { await citusWorker.pauseClients() }
+                stopInBackground(mode, timeout: nil, reportingTo: stopResult)
+                event = .stopOrdered
+            case .watchServer(let timeout):
+                event = await waitForProgress(
+                    stopResult, timeout: timeout, hasCheckpoint: hasCheckpoint, wasLeader: wasLeader)
+                if case .checkpointWritten = event {
+                    hasCheckpoint = true
+                    leaseKeeper.record(.writesStopped)
+                }
+            case .askPeers(let members):
+                let statuses = await peers.status(of: members, by: now + .seconds(2))
+                event = .peers(statuses, at: now)
+            case .releaseKey(let position): event = .keyReleased(await leaseKeeper.release(lastLSN: position))
+            case .writePosition(let position):
+                _ = await dcs.writeStatus(ClusterStatus(position: position), by: now + .seconds(1))
+                event = .positionWritten
+            case .publishMember:
+                await postgresObserver.refresh()
+                if jobs.isIdle {
+                    board.publish()
+                    if cluster.current != nil { await publisher.publish() }
+                }
+                event = .memberPublished
+            case .finished(let result):
+                record.note(ShutdownRecord.Step(step, nil, began: start))
+                record.took = now - observation.now
+                flightRecord.record(.letGo(record))
+                return result
+            }
+            record.note(ShutdownRecord.Step(step, event, began: start, took: now - start))
+            shutdown.learn(event)
+        }
+    }
+
+    private func stopInBackground(
+        _ mode: StopMode, timeout: Duration?, reportingTo result: StopResult, isolation: isolated any Actor = #isolation
+    ) {
+        Task {
+            _ = isolation
+            do throws(JobFailure) {
+                try await postmaster.stop(mode, by: timeout.map { now + $0 })
+                result.give(.success(()))
+            } catch { result.give(.failure(error)) }
+        }
+    }
+
+    /// Waits for the shutdown checkpoint, the postmaster's exit or the timeout. If a leader has not written its shutdown checkpoint
+    /// when the lease is about to expire, it is stopped in immediate mode.
+    private func waitForProgress(
+        _ stopResult: StopResult, timeout: Duration?, hasCheckpoint: Bool, wasLeader: Bool,
+        isolation: isolated any Actor = #isolation
+    ) async -> Shutdown.Event {
+        let deadline = timeout.map { now + $0 }
+        var isEscalated = false
+        while true {
+            switch stopResult.given {
+            case .success: return .serverStopped(await monitor.shutdownCheckpoint(by: now + .seconds(2)))
+            case .failure(let failure): return .stopFailed(failure.explanation)
+            case nil: break
+            }
+            if !hasCheckpoint, let checkpoint = await monitor.shutdownCheckpoint(by: now + .seconds(2)) {
+                return .checkpointWritten(checkpoint, at: now)
+            }
+            if let deadline, now >= deadline { return .nothingYet }
+            if wasLeader, !hasCheckpoint, !isEscalated, lease.isAboutToExpire {
+                isEscalated = true
+                log.error("the lease ends and PostgreSQL has not stopped, stopping it the hard way")
+                stopInBackground(.immediate, timeout: Timeouts.stopMargin - .seconds(1), reportingTo: stopResult)
+            }
+            // The sleep needs a separate task, because it would return immediately in a cancelled job.
+            await Task { [time] in await time.sleep(until: time.now + .milliseconds(10)) }.value
+        }
+    }
+}

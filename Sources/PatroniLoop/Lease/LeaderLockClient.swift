@@ -1,0 +1,148 @@
+// Sends the requests for the leader lock to the DCS, on behalf of `LeaseKeeper`.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+enum LockRequest: Equatable {
+    /// Acquires a lock that no member holds.
+    case acquire
+    /// Renews the lock. `reportingLSN` must be false if the cached state of PostgreSQL is stale.
+    case renew(reportingLSN: Bool)
+    /// Takes the lock from an unresponsive leader in a sealed failover.
+    case takeOver
+    /// Takes the lock back after the DCS has lost changes.
+    case reclaim
+
+    var joinsRace: Bool { self == .acquire || self == .takeOver }
+}
+
+final class LeaderLockClient {
+    private var pendingRequest: Task<LeaderKeyAnswer, Never>?
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let lease: LeaseStatus
+    private let publisher: StatusPublisher
+    private let board: StatusBoard
+    private let rollback: RollbackHandler
+    private let syncPlanner: SyncPlanner
+    private let takeoverLists: TakeoverLists
+    private let heartbeats: HeartbeatService
+    private let dcs: any ConfigurationStore
+    private let peers: any Peers
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, publisher: StatusPublisher,
+        board: StatusBoard, rollback: RollbackHandler, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists,
+        heartbeats: HeartbeatService, dcs: any ConfigurationStore, peers: any Peers, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.lease = lease
+        self.publisher = publisher
+        self.board = board
+        self.rollback = rollback
+        self.syncPlanner = syncPlanner
+        self.takeoverLists = takeoverLists
+        self.heartbeats = heartbeats
+        self.dcs = dcs
+        self.peers = peers
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Sends one request. Returns the response and, in a sealed failover, the list that was written together with the lock.
+    func send(_ kind: LockRequest, wasHeld: Bool) async -> (answer: LeaderKeyAnswer, takeover: Takeover?) {
+        let deadline = lease.dcsDeadline()
+        let includesStatus =
+            kind == .renew(reportingLSN: true) && wasHeld && dcs.abilities.contains(.reportBesideLeader)
+        let status = includesStatus ? publisher.makeLeaderStatus() : nil
+        let takeover =
+            kind == .takeOver
+            ? Takeover(cluster.current, me: me, settings: settings, hasStandbyNames: syncPlanner.hasPreparedNames) : nil
+        if let takeover {
+            log.warning("replacing \(cluster.current?.leader?.name.text ?? "nobody") by \(takeover.text)")
+        }
+        let request = Task { [dcs, state = cluster.current, me] in
+            if kind == .reclaim { return await dcs.reclaimLeaderLock(in: state, as: me, by: deadline) }
+            if let takeover { return await takeover.send(to: dcs, by: deadline) }
+            if kind == .acquire { return await dcs.acquireLeader(by: deadline) }
+            return await dcs.renewLeader(reporting: status, by: deadline)
+        }
+        pendingRequest = request
+        var answer = await request.value
+        pendingRequest = nil
+        if case .renew = kind { answer = await rollback.verifyRenewal(answer) }
+        return (answer, takeover)
+    }
+
+    /// Updates the cached cluster state, which predates the response. A shutdown or switchover that follows must find a lock to
+    /// release.
+    func recordSuccess(
+        of attempt: LeaderLease.Question, takeover: Takeover?, isolation: isolated any Actor = #isolation
+    ) {
+        cluster.recordLockHeld(by: me)
+        if let takeover { recordTakeover(takeover) }
+        takeoverLists.recordLockHeld(at: attempt.sent)
+        if !attempt.wasHeld { publisher.inheritRetainedSlots() }
+    }
+
+    private func recordTakeover(_ takeover: Takeover, isolation: isolated any Actor = #isolation) {
+        board.countTakeover()
+        switch takeover {
+        case .sync(let state, _, _):
+            cluster.recordWrite(state, version: state.version)
+            takeoverLists.recordWrite(TakeoverList(state), .written(nil))
+        case .successors(let list, _, _):
+            cluster.recordWrite(list)
+            takeoverLists.recordWrite(list, .written(nil))
+        }
+        heartbeats.startIfNeeded()
+    }
+
+    func release(lastLSN: LSN?) async -> WriteOutcome {
+        // A renewal that reached the DCS after the release would acquire the lock again.
+        _ = await pendingRequest?.value
+        // The separate task keeps a job's cancellation from abandoning a request that might still reach the DCS.
+        return await Task { [dcs, deadline = now + settings.retryTimeout] in
+            await dcs.releaseLeader(position: lastLSN, by: deadline)
+        }.value
+    }
+
+    /// In failsafe mode, notifies the other members that this leader has stepped down. Otherwise a member that has just started
+    /// would have to wait for `ttl`, because its previous agent process might have accepted this leader.
+    func notifyPeersOfRelease() async {
+        guard settings.isFailsafeModeEnabled, let others = cluster.current?.members.filter({ $0.name != me }) else {
+            return
+        }
+        await peers.sayFarewell(of: me, to: others, by: now + .milliseconds(300))
+    }
+}
+
+extension ConfigurationStore {
+    /// Takes the leader lock from the member that holds it in the restored DCS. The request depends on a version of the key
+    /// `successors` that names this member, so it fails if it is delayed beyond the next promotion, which rewrites that key.
+    fileprivate func reclaimLeaderLock(in restored: Cluster?, as me: MemberName, by deadline: Moment) async
+        -> LeaderKeyAnswer
+    {
+        guard let restored, let holder = restored.leaderName else { return await acquireLeader(by: deadline) }
+        let list = TakeoverList(of: me, [], after: Heartbeat.promise)
+        if case .written(let version?) = await writeSuccessors(
+            list, ifVersion: restored.successors.version, by: deadline)
+        {
+            let answer = await succeed(holder, writing: list, ifVersion: version, by: deadline)
+            if answer != .lostTo(nil) { return answer }
+        }
+        return .unknown(StoreFailure(.unavailable, "could not reclaim the leader lock from \"\(holder)\""))
+    }
+}

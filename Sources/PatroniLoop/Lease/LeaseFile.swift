@@ -1,0 +1,91 @@
+// Saves the lease in the data directory, so that the next agent process can continue it during a DCS outage.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class LeaseFile {
+    /// The content of the file.
+    private var saved: LeaseNote?
+    /// A claim that might expire early, because `ttl` has been lowered and the next renewal shortens the lease.
+    private var distrustedClaim = Lease.none
+    private var isSaving = false
+
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let failsafe: FailsafeMembership
+    private let takeoverLists: TakeoverLists
+    private let host: any AgentHost
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, jobs: JobStatus, lease: LeaseStatus,
+        failsafe: FailsafeMembership, takeoverLists: TakeoverLists, host: any AgentHost, time: any TimeSource
+    ) {
+        self.config = config
+        self.postgres = postgres
+        self.jobs = jobs
+        self.lease = lease
+        self.failsafe = failsafe
+        self.takeoverLists = takeoverLists
+        self.host = host
+        self.time = time
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Returns the lease of the previous agent process, unless it has expired.
+    func load() async -> LeaseNote? {
+        saved = await host.keptLease(of: me, in: config.local.postgres.dataDirectory)
+        return saved.flatMap { now < $0.until ? $0 : nil }
+    }
+
+    /// Excludes the current claim from the file until a renewal replaces it.
+    func distrustCurrentClaim() { distrustedClaim = lease.current.claim }
+
+    /// Updates the file without making the caller wait for the disk.
+    func saveInBackground(isolation: isolated any Actor = #isolation) {
+        guard desiredContent != saved else { return }
+        Task {
+            _ = isolation
+            await save()
+        }
+    }
+
+    /// Updates the file. Returns false if the file remains out of date and might overstate the lease.
+    @discardableResult
+    func save() async -> Bool {
+        while isSaving { await time.sleep(until: now + .milliseconds(5)) }
+        isSaving = true
+        defer { isSaving = false }
+        let content = desiredContent
+        if content == saved { return true }
+        let directory = config.local.postgres.dataDirectory
+        // If the disk is full, the file can still be removed.
+        let attempts: [LeaseNote?] = content == nil ? [nil] : [content, nil]
+        for attempt in attempts {
+            if await host.keep(attempt, in: directory, by: now + .seconds(1), time: time) {
+                saved = attempt
+                return true
+            }
+        }
+        return false
+    }
+
+    /// Nil if the next agent process must not continue the lease. With sealed failover, a standby can take over before the lease
+    /// expires.
+    private var desiredContent: LeaseNote? {
+        guard let expiry = lease.expiry, lease.current.claim != distrustedClaim,
+            case .holds = postgres.latest.directory,
+            !jobs.isRewritingDataDirectory, settings.takeoverKey == nil, !takeoverLists.allowances.isExposed
+        else { return nil }
+        return LeaseNote(member: me, until: expiry, circle: failsafe.requiredMembers)
+    }
+}

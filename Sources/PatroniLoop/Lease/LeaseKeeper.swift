@@ -1,0 +1,280 @@
+// The only code that changes the lease, and the read-only view of the lease that all other components use.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Read access to the lease. The setter is private to this file, so only ``LeaseKeeper`` can change the lease.
+final class LeaseStatus {
+    fileprivate(set) var current = LeaderLease()
+
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let time: any TimeSource
+
+    init(config: ActiveConfiguration, postgres: PostgresStateCache, memory: DecisionMemory, time: any TimeSource) {
+        self.config = config
+        self.postgres = postgres
+        self.memory = memory
+        self.time = time
+        current.isPaused = config.settings.isPaused
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    var isValid: Bool { current.isValid(at: now) }
+
+    /// When the lease expires or has expired. Nil if this member does not claim the leader lock.
+    var expiry: Moment? { if case .held(let until) = current.claim { until } else { nil } }
+
+    /// Whether this member is allowed to accept writes. In maintenance mode a primary needs no lease.
+    var allowsWrites: Bool { isValid || settings.isPaused && memory.role == .primary }
+
+    /// Whether the remaining time suffices only to stop PostgreSQL. Always false in maintenance mode, which has no failover.
+    var isAboutToExpire: Bool {
+        if settings.isPaused { return false }
+        return expiry.map { now >= $0 - Timeouts.stopMargin } ?? true
+    }
+
+    /// The leader that this member has accepted in failsafe mode, while that promise is valid.
+    var failsafeLeader: MemberName? { current.promisedLeader(at: now, me: me) }
+
+    /// Returns the deadline for a DCS request. It leaves a leader enough time to stop PostgreSQL before the lease expires.
+    func dcsDeadline() -> Moment {
+        let regular = now + settings.retryTimeout
+        guard let expiry else { return regular }
+        // The lease has expired while the agent was frozen, so another member might be the leader.
+        if expiry <= now { return postgres.status.isPrimary && !settings.isPaused ? now + .seconds(1) : regular }
+        // Failsafe mode needs time to query the other members.
+        let reserve: Duration = settings.isFailsafeModeEnabled ? min(.seconds(3), settings.ttl / 6) : .zero
+        return min(regular, max(expiry - settings.safetyMargin - reserve, now + .milliseconds(500)))
+    }
+}
+
+/// Acquires, renews and releases the leader lock. Every change to the lease reaches the running job, the fencer and the watchdog
+/// before the next suspension point. `LeaderLease` does the arithmetic.
+final class LeaseKeeper {
+    /// The result of a request for the leader lock.
+    typealias LockResult = (outcome: LeaderKeyOutcome, claim: Lease)
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let lockClient: LeaderLockClient
+    private let leaseFile: LeaseFile
+    private let fencing: FencingController
+    private let suspension: SuspensionController
+    private let heartbeats: HeartbeatService
+    private let board: StatusBoard
+    private let witness: (any AgentWitness)?
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, jobs: JobStatus, lease: LeaseStatus,
+        lockClient: LeaderLockClient, leaseFile: LeaseFile, fencing: FencingController,
+        suspension: SuspensionController, heartbeats: HeartbeatService, board: StatusBoard,
+        witness: (any AgentWitness)?, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.jobs = jobs
+        self.lease = lease
+        self.lockClient = lockClient
+        self.leaseFile = leaseFile
+        self.fencing = fencing
+        self.suspension = suspension
+        self.heartbeats = heartbeats
+        self.board = board
+        self.witness = witness
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    // MARK: The leader lock
+
+    /// Sends one request for the leader lock. The lease is counted from before the request is sent, so it expires before the
+    /// lock does in the DCS.
+    @discardableResult
+    func request(_ kind: LockRequest, isolation: isolated any Actor = #isolation) async -> LockResult {
+        let started = update { [now, me, state = cluster.current] in
+            kind.joinsRace ? $0.race(by: state, at: now, me: me) : $0.askForKey(at: now, me: me)
+        }
+        guard let attempt = started else {
+            return (.lostTo(lease.current.isReleasing ? nil : lease.failsafeLeader), .none)
+        }
+        let ttl = settings.ttl
+        let (answer, takeover) = await lockClient.send(kind, wasHeld: attempt.wasHeld)
+        // The response is void if the lease was abandoned while the request was in flight.
+        guard let outcome = update({ $0.learn(answer, of: attempt, ttl: ttl) }) else { return (.lostTo(nil), .none) }
+        switch outcome {
+        case .held:
+            if case .sync(let state, let sealed, _)? = takeover { update { $0.tookOver(state, from: sealed) } }
+            lockClient.recordSuccess(of: attempt, takeover: takeover)
+            board.publish()
+        case .lostTo(let other):
+            log.warning("the leader key is not ours\(other.map { ", \($0) holds it" } ?? "")")
+            board.publish()
+        case .unknown(let failure):
+            log.warning("the store did not confirm the leader key: \(failure)")
+        }
+        return (outcome, lease.current.claim)
+    }
+
+    /// Renews the lock until the returned task is cancelled. A shutdown can outlast the lease, and no replica must be promoted
+    /// while the primary is still stopping.
+    func startRenewing(isolation: isolated any Actor = #isolation) -> Task<Void, Never> {
+        Task {
+            while !Task.isCancelled {
+                await time.sleep(until: now + min(settings.loopWait, settings.ttl / 3))
+                if !Task.isCancelled, !lease.current.isReleasing, lease.isValid {
+                    await request(.renew(reportingLSN: false), isolation: isolation)
+                }
+            }
+        }
+    }
+
+    /// Releases the leader lock. The lease ends before the request is sent.
+    @discardableResult
+    func release(lastLSN: LSN?, isolation: isolated any Actor = #isolation) async -> WriteOutcome {
+        update { $0.release() }
+        if jobs.isDemoting { jobs.markIrreversible() }
+        board.publish()
+        let notifyPeers = bindToActor {
+            _ = isolation
+            await self.lockClient.notifyPeersOfRelease()
+        }
+        async let notification: Void = notifyPeers()
+        let outcome = await lockClient.release(lastLSN: lastLSN)
+        update { $0.released(outcome) }
+        cluster.recordLockReleased(by: me)
+        if case .unknown(let failure) = outcome {
+            log.error("the leader key could not be released, it will expire: \(failure)")
+        }
+        // The agent might exit right after this call.
+        await notification
+        return outcome
+    }
+
+    /// Ends the lease and leaves the lock in the DCS untouched.
+    func abandon(isolation: isolated any Actor = #isolation) {
+        update { $0.giveUp() }
+        board.publish()
+    }
+
+    /// Continues the lease of the previous agent process. Returns its remaining validity, or nil if it cannot be continued.
+    func inherit(_ saved: LeaseNote, isolation: isolated any Actor = #isolation) -> Duration? {
+        let remaining = saved.until - now
+        guard !settings.isPaused, remaining > .zero,
+            let attempt = update({ [me] in $0.askForKey(at: saved.until - remaining, me: me) })
+        else { return nil }
+        _ = update { $0.learn(.held(for: remaining), of: attempt, ttl: remaining) }
+        return remaining
+    }
+
+    // MARK: Failsafe mode
+
+    /// Extends the lease if all members have accepted this leader. The extension is counted from the start of `attempt`.
+    func extend(
+        with answers: FailsafeAnswers, to attempt: LeaderLease.Question, isolation: isolated any Actor = #isolation
+    ) -> Lease {
+        update { [now, settings] in $0.learn(answers, of: attempt, at: now, settings) }
+    }
+
+    /// Commits this member not to request the leader lock until the promise expires.
+    func recordPromise(_ promise: FailsafePromise, isolation: isolated any Actor = #isolation) {
+        update { $0.promise(promise) }
+    }
+
+    // MARK: Observations
+
+    func observe(_ state: Cluster, isolation: isolated any Actor = #isolation) {
+        update { [me] in $0.look(at: state, me: me) }
+        // A standby has taken over before the lease expired. If the fencer has already killed PostgreSQL, no demotion follows
+        // that would end the lease.
+        if let leader = state.leader?.name, leader != me, lease.isValid,
+            cluster.rollbackDetector.rollback?.allowsReclaim(from: leader, at: now) != true
+        {
+            abandon()
+        }
+    }
+
+    func observe(_ status: ServerStatus, mayWrite: Bool, isStopping: Bool, isolation: isolated any Actor = #isolation) {
+        update { $0.look(at: status, mayWrite: mayWrite, isStopping: isStopping) }
+    }
+
+    /// Adapts the lease to changed settings. The lease file is updated before the first renewal with those settings, because the
+    /// next agent process must not rely on a lease that a lower `ttl` has shortened.
+    func applySettings(replacing previous: ClusterSettings, isolation: isolated any Actor = #isolation) async {
+        update { [settings] in $0.isPaused = settings.isPaused }
+        if settings.ttl < previous.ttl { leaseFile.distrustCurrentClaim() }
+        if settings != previous { await leaseFile.save() }
+    }
+
+    /// An event that affects the lease without changing the claim to the leader lock.
+    enum Event {
+        /// A previous agent process has recorded that the cluster has other members.
+        case peersKnown
+        case jobStarted(Job)
+        /// The rules are about to cancel the running job.
+        case jobCancelling
+        case jobEnded(Job)
+        /// The DCS shows that no other member has been the leader since the race began.
+        case raceVerified
+        /// `/sync` names this member as the leader.
+        case syncKeyOwned
+        case promotionSignalled
+        /// This member runs in the leader's role, so the leader race is over.
+        case leadershipEstablished
+        /// PostgreSQL has written its last WAL record.
+        case writesStopped
+        /// PostgreSQL has stopped or is deliberately left running, so it must not be fenced.
+        case fencingUnneeded
+    }
+
+    func record(_ event: Event, isolation: isolated any Actor = #isolation) {
+        update { [now] lease in
+            switch event {
+            case .peersKnown: lease.hasHadOthers()
+            case .jobStarted(let job): lease.begins(job)
+            case .jobCancelling: lease.taskIsCalledOff()
+            case .jobEnded(let job): lease.ends(job)
+            case .raceVerified: lease.nobodyHasLed()
+            case .syncKeyOwned: lease.syncIsOurs()
+            case .promotionSignalled: lease.promotionIsTold()
+            case .leadershipEstablished: lease.leads(at: now)
+            case .writesStopped: lease.hasStoppedWriting()
+            case .fencingUnneeded: lease.leaveServerAlone()
+            }
+        }
+    }
+
+    /// Changes the lease and propagates the change without suspending. All changes go through this method.
+    private func update<Result>(isolation: isolated any Actor = #isolation, _ change: (inout LeaderLease) -> Result)
+        -> Result
+    {
+        let previous = lease.current
+        let result = change(&lease.current)
+        let isClaimChanged = lease.current.claim != previous.claim
+        if isClaimChanged {
+            witness?.believes(in: lease.current.claim)
+            // After the agent was frozen, the response to a renewal can revive an expired lease. The standbys' promises must then
+            // limit writes again.
+            heartbeats.startIfNeeded()
+        }
+        fencing.leaseDidChange(from: previous, isSuspended: suspension.isInEffect)
+        if isClaimChanged { leaseFile.saveInBackground() }
+        return result
+    }
+}

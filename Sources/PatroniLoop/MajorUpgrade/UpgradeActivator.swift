@@ -1,0 +1,65 @@
+// Switches this member to the data directory and the binaries of a committed major upgrade.
+
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class UpgradeActivator {
+    private let cluster: ClusterCache
+    private let lease: LeaseStatus
+    private let applier: ConfigurationApplier
+    private let stateFiles: StateFiles
+    private let dcs: any ConfigurationStore
+    private let upgrader: any MajorUpgrading
+    private let time: any TimeSource
+
+    init(
+        cluster: ClusterCache, lease: LeaseStatus, applier: ConfigurationApplier, stateFiles: StateFiles,
+        dcs: any ConfigurationStore, upgrader: any MajorUpgrading, time: any TimeSource
+    ) {
+        self.cluster = cluster
+        self.lease = lease
+        self.applier = applier
+        self.stateFiles = stateFiles
+        self.dcs = dcs
+        self.upgrader = upgrader
+        self.time = time
+    }
+
+    private var now: Moment { time.now }
+
+    /// Moves the upgraded cluster into place and records its system identifier in the DCS. The operation is idempotent.
+    func activate(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        try await upgrader.activateUpgradedCluster()
+        await applier.reload()
+        stateFiles.invalidate()
+        guard let state = try? await dcs.readNewest(by: lease.dcsDeadline()), let identifier = state.identifier else {
+            return
+        }
+        if state.initialize.identifier != identifier {
+            _ = await dcs.writeInitialize(identifier, by: lease.dcsDeadline())
+        }
+        // If an earlier release has run pg_upgrade, the timeline history starts over.
+        if let plan = state.upgrade, plan.step == .open, plan.oldTimeline == nil, let history = state.history,
+            !history.rows.isEmpty
+        {
+            _ = await dcs.writeHistory(TimelineHistory(rows: []), over: history, by: lease.dcsDeadline())
+        }
+    }
+
+    /// Returns the directory with the binaries of the cluster's new version, or nil if the binaries in use are suitable. Throws
+    /// if the required binaries are not installed.
+    func findUpgradedBinaries() async throws(JobFailure) -> String? {
+        guard let state = cluster.current, let plan = state.upgrade, plan.isOpen, state.identifier == plan.newIdentifier
+        else { return nil }
+        return try await upgrader.findBinaries(plan.question, by: now + .seconds(20))
+    }
+
+    /// Must precede a clone, because the old version's binaries cannot clone the upgraded cluster.
+    func switchBinariesIfUpgraded(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        guard let directory = try await findUpgradedBinaries() else { return }
+        try await upgrader.useBinaries(in: directory)
+        await applier.reload()
+    }
+}

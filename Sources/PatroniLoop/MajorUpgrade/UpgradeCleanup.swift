@@ -1,0 +1,81 @@
+// The background work after the commit point of a major upgrade: collecting statistics and deleting the old data.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class UpgradeCleanup {
+    private var replicaProgress = SecondCopy()
+    private var isAnalyzing = false
+
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let upgradePlan: UpgradePlanClient
+    private let upgrader: any MajorUpgrading
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        cluster: ClusterCache, postgres: PostgresStateCache, jobs: JobStatus, lease: LeaseStatus,
+        upgradePlan: UpgradePlanClient, upgrader: any MajorUpgrading, time: any TimeSource, log: Logger
+    ) {
+        self.cluster = cluster
+        self.postgres = postgres
+        self.jobs = jobs
+        self.lease = lease
+        self.upgradePlan = upgradePlan
+        self.upgrader = upgrader
+        self.time = time
+        self.log = log
+    }
+
+    private var now: Moment { time.now }
+
+    /// Returns the replicas that have caught up with the upgraded cluster. One such replica makes the old data redundant.
+    func upToDateReplicas(in state: Cluster) -> [Member] { replicaProgress.replicas(in: state) }
+
+    /// Starts the work that is due. It is called at the end of every cycle.
+    func continueInBackground(isolation: isolated any Actor = #isolation) {
+        analyzeIfNeeded()
+        guard postgres.latest.hasRetiredCopy, postgres.status.running != nil, let state = cluster.current,
+            !upToDateReplicas(in: state).isEmpty
+        else { return }
+        Task {
+            _ = isolation
+            await upgrader.deleteRetiredCopy()
+        }
+    }
+
+    private func analyzeIfNeeded(isolation: isolated any Actor = #isolation) {
+        guard let plan = cluster.current?.upgrade, plan.step != .done, jobs.isIdle,
+            case .holds(let control) = postgres.latest.directory,
+            plan.task(own: control.systemIdentifier, leads: postgres.status.isPrimary && lease.isValid) == .analyze,
+            !isAnalyzing
+        else { return }
+        isAnalyzing = true
+        Task {
+            _ = isolation
+            do throws(JobFailure) { try await analyze(plan) } catch {
+                log.warning("the upgrade's end could not be noted yet: \(error)")
+            }
+            isAnalyzing = false
+        }
+    }
+
+    /// The upgrade is completed even if ANALYZE fails, because missing statistics only make queries slow.
+    private func analyze(_ plan: MajorUpgrade) async throws(JobFailure) {
+        let plan = plan.step == .analyze ? plan : try await upgradePlan.advance(plan, to: plan.at(.analyze))
+        var done = plan.at(.done)
+        do throws(JobFailure) { try await upgrader.analyze(by: now + UpgradePlanClient.stepTimeout) } catch {
+            let advice = "could not collect statistics: \(error). Run vacuumdb --all --analyze-in-stages"
+            log.error("\(advice)")
+            done.advice = (done.advice ?? []) + [advice]
+        }
+        _ = try await upgradePlan.advance(plan, to: done)
+    }
+}

@@ -1,0 +1,182 @@
+// The leader's part of a major upgrade: the rehearsal, pg_upgrade, and the recovery after an interruption.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class UpgradeCoordinator {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let upgradePlan: UpgradePlanClient
+    private let upgradeActivator: UpgradeActivator
+    private let lifecycle: PostgresLifecycle
+    private let checkpointer: Checkpointer
+    private let citusWorker: CitusWorker
+    private let dcs: any ConfigurationStore
+    private let upgrader: any MajorUpgrading
+    private let postmaster: any PostmasterControl
+    private let monitor: any ServerMonitoring
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, jobs: JobStatus,
+        lease: LeaseStatus, upgradePlan: UpgradePlanClient, upgradeActivator: UpgradeActivator,
+        lifecycle: PostgresLifecycle, checkpointer: Checkpointer, citusWorker: CitusWorker, dcs: any ConfigurationStore,
+        upgrader: any MajorUpgrading, postmaster: any PostmasterControl, monitor: any ServerMonitoring,
+        time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.jobs = jobs
+        self.lease = lease
+        self.upgradePlan = upgradePlan
+        self.upgradeActivator = upgradeActivator
+        self.lifecycle = lifecycle
+        self.checkpointer = checkpointer
+        self.citusWorker = citusWorker
+        self.dcs = dcs
+        self.upgrader = upgrader
+        self.postmaster = postmaster
+        self.monitor = monitor
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    func rehearse(_ request: UpgradeQuestion) async -> UpgradeReport {
+        if let obstacle = await findObstacle() { return UpgradeReport([UpgradeFinding(.obstacle, obstacle)]) }
+        return await upgrader.checkUpgrade(request, by: now + UpgradeQuestion.rehearsalTimeout)
+    }
+
+    /// Runs the upgrade job. If it fails before the commit point, the old cluster starts again.
+    func upgrade(isolation: isolated any Actor = #isolation) async throws(JobFailure) {
+        guard let requested = try await upgradePlan.read(), requested.isWanted else { return }
+        let plan = try await upgradePlan.advance(requested, to: requested.begun(by: me))
+        if !plan.isWanted { throw JobFailure(plan.text) }
+        do throws(JobFailure) { try await convertUnlessAborted(plan) } catch {
+            await rollBack(because: error)
+            throw error
+        }
+        do throws(JobFailure) {
+            try await upgradeActivator.activate()
+            try Permission.current.requireLeadership(at: now)
+            try await lifecycle.start(.primary)
+            await cancelPendingSwitchover()
+        } catch {
+            await upgradePlan.reportStall(error.explanation)
+            throw error
+        }
+    }
+
+    /// Activates or removes an upgraded cluster that a killed agent or a failed job has left, according to the plan in the DCS.
+    /// Returns true if the cycle must start over. After a failure the cycle continues with an inaccessible data directory, so that
+    /// the member keeps reporting its state.
+    func resolveInterruptedUpgrade(isolation: isolated any Actor = #isolation) async -> Bool {
+        guard jobs.isIdle, let converted = postgres.latest.convertedDatabase, cluster.current != nil,
+            let state = try? await dcs.readNewest(by: lease.dcsDeadline())
+        else { return false }
+        do throws(JobFailure) {
+            switch MajorUpgrade.fate(of: converted, by: state.upgrade) {
+            case .open:
+                try await upgradeActivator.activate()
+                if state.upgrade?.step == .open { await cancelPendingSwitchover() }
+            case .remove: try await upgrader.rollBackUpgrade()
+            }
+            return true
+        } catch {
+            await upgradePlan.reportStall(error.explanation)
+            return false
+        }
+    }
+
+    /// The agent reloads its configuration file to switch to the new binaries, so the file must match what is rehearsed.
+    private func findObstacle() async -> String? {
+        if let obstacle = cluster.current?.outdatedAgentsObstacle { return obstacle }
+        do throws(ConfigurationError) {
+            guard try await config.hasUnloadedPostgresChanges() else { return nil }
+            return "the section \"postgresql\" of the configuration file has changed since it was loaded. "
+                + "Run patronictl reload, or undo the change. Change bin_dir only after the upgrade"
+        } catch { return "the configuration file is invalid: \(error)" }
+    }
+
+    /// `patronictl upgrade --abort` interrupts a running tool, so that writes resume without waiting for pg_upgrade.
+    private func convertUnlessAborted(_ plan: MajorUpgrade, isolation: isolated any Actor = #isolation)
+        async throws(JobFailure)
+    {
+        let runConversion = bindToActor { () async -> JobFailure? in
+            _ = isolation
+            do throws(JobFailure) { try await self.convert(plan) } catch { return error }
+            return nil
+        }
+        let conversion = ChildJob { () async throws(JobFailure) in
+            if let failure = await runConversion() { throw failure }
+        }
+        let abortWatcher = Task {
+            _ = isolation
+            while !Task.isCancelled, cluster.current?.upgrade?.step != .cancelled {
+                await time.sleep(until: now + .milliseconds(100))
+            }
+            conversion.cancel()
+        }
+        defer { abortWatcher.cancel() }
+        try await conversion.finish(forwardingCancellation: { true })
+    }
+
+    private func convert(_ initial: MajorUpgrade) async throws(JobFailure) {
+        if let obstacle = await findObstacle() { throw JobFailure(obstacle) }
+        let lastTimeline = [cluster.current?.timeline, cluster.current?.claimedTimeline].compactMap(\.self).max()
+        try await upgrader.prepareUpgrade(
+            initial.question, lastTimeline: lastTimeline, by: now + UpgradePlanClient.stepTimeout)
+        guard case .holds(let control) = postgres.latest.directory else {
+            throw JobFailure("could not read the data directory")
+        }
+        await checkpointer.checkpointBeforeStop()
+        var plan = try await upgradePlan.advance(initial, to: initial.at(.stop))
+        if lease.isValid { await citusWorker.pauseClients() }
+        // An abort must not leave the server in the middle of its shutdown.
+        let token = Permission.current
+        try await ChildJob { [postmaster] () async throws(JobFailure) in try await postmaster.stop(.fast, by: nil) }
+            .finish(forwardingCancellation: { token.isCalledOff })
+        plan = try await upgradePlan.advance(plan, to: plan.at(.convert))
+        let result = try await upgrader.convertCluster(by: now + UpgradePlanClient.stepTimeout)
+        var committed = plan.opened(result.identifier, insteadOf: control.systemIdentifier)
+        (committed.oldTimeline, committed.advice) = (result.oldTimeline, result.advice)
+        // Commit point: after this DCS write the old cluster must never start.
+        _ = try await upgradePlan.advance(plan, to: committed)
+        for text in result.advice { log.warning("upgrade to PostgreSQL \(plan.version): \(text)") }
+    }
+
+    /// Restores the old cluster. A completely converted cluster is kept, because the commit might have reached the DCS.
+    private func rollBack(because failure: JobFailure) async {
+        let isConverted = await monitor.observe(leaderTimeline: nil, by: now + Timeouts.query).convertedDatabase != nil
+        // The separate task restores the old cluster even if the job has been cancelled.
+        let withdrawal = Task { [upgrader] () -> String? in
+            if isConverted { return nil }
+            do throws(JobFailure) { try await upgrader.rollBackUpgrade() } catch { return error.explanation }
+            return nil
+        }
+        if let reason = await withdrawal.value { log.error("the upgrade can't be withdrawn: \(reason)") }
+        await upgradePlan.reportFailure(failure.explanation)
+    }
+
+    /// A switchover that was requested during the upgrade would promote a member that still has the old cluster.
+    private func cancelPendingSwitchover() async {
+        guard let request = (try? await dcs.readNewest(by: lease.dcsDeadline()))?.failover,
+            request.scheduledAt.map({ $0.time <= time.wallTime + settings.loopWait }) ?? true
+        else { return }
+        log.warning("cancelling the pending \(request.word): no other member has the upgraded cluster yet")
+        _ = await dcs.writeFailover(nil, ifVersion: request.version, by: lease.dcsDeadline())
+    }
+}

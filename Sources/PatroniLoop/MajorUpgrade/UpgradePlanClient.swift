@@ -1,0 +1,84 @@
+// Reads and updates the plan of a major upgrade in the DCS.
+
+import Logging
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class UpgradePlanClient {
+    /// The timeout of the long steps. The duration of pg_upgrade grows with the size of the schema.
+    static let stepTimeout: Duration = .seconds(6 * 3600)
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let lease: LeaseStatus
+    private let dcs: any ConfigurationStore
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, lease: LeaseStatus, dcs: any ConfigurationStore,
+        time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.lease = lease
+        self.dcs = dcs
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var now: Moment { time.now }
+
+    func read() async throws(JobFailure) -> MajorUpgrade? {
+        do throws(StoreFailure) { return try await dcs.readNewest(by: lease.dcsDeadline()).upgrade } catch {
+            throw JobFailure("the store doesn't tell the plan: \(error)")
+        }
+    }
+
+    /// Writes the next step, and returns it once the DCS is known to contain it. Throws if another member or the operator has
+    /// changed the plan, or if this member has lost the leader lock.
+    func advance(_ current: MajorUpgrade, to next: MajorUpgrade) async throws(JobFailure) -> MajorUpgrade {
+        while true {
+            try Permission.current.requireLeadership(at: now)
+            if Task.isCancelled { throw JobFailure("the upgrade was cancelled") }
+            if case .written = await dcs.writeUpgrade(next, over: current, by: lease.dcsDeadline()) { break }
+            // The write might have succeeded even though its response was lost.
+            if let state = try? await dcs.readNewest(by: lease.dcsDeadline()) {
+                if state.upgrade == next { break }
+                if state.upgrade != current {
+                    throw JobFailure("another member or the operator has changed the plan of the upgrade")
+                }
+            }
+            await time.sleep(until: now + .milliseconds(200))
+        }
+        log.warning("upgrade to PostgreSQL \(next.version): \(next.text)")
+        return next
+    }
+
+    /// Marks the upgrade as failed before its commit point. A member that has lost the leader lock leaves the plan to its successor.
+    func reportFailure(_ reason: String) async {
+        guard Permission.current.refusal(at: now, asPrimary: true) == nil, let plan = try? await read(), plan.isWanted,
+            plan.leader == me
+        else { return }
+        _ = await dcs.writeUpgrade(plan.failed(reason), over: plan, by: lease.dcsDeadline())
+    }
+
+    /// Publishes why the new version is not running after the commit point.
+    func reportStall(_ reason: String) async {
+        guard let plan = try? await read(), plan.step == .open, plan.leader == me, plan.problem != reason else {
+            return
+        }
+        _ = await dcs.writeUpgrade(plan.stalled(reason), over: plan, by: lease.dcsDeadline())
+    }
+
+    /// Takes over an uncommitted plan before this replica is promoted with the old data. The former leader might still be running
+    /// pg_upgrade, and can then no longer commit. Returns nil, or the reason why the promotion must not proceed.
+    func takeOverPendingUpgrade() async -> String? {
+        guard let plan = cluster.current?.upgrade, plan.isWanted else { return nil }
+        let outcome = await dcs.writeUpgrade(plan.begun(by: me), over: plan, by: lease.dcsDeadline())
+        return outcome.isWritten ? nil : "the plan of the major upgrade has changed, or the store doesn't tell"
+    }
+}

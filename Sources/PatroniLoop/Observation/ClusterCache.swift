@@ -1,0 +1,79 @@
+// The cluster state as last read from the DCS, including this member's own writes since then.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPorts
+import PatroniSupport
+
+final class ClusterCache {
+    /// Nil if the DCS did not respond in this cycle.
+    private(set) var current: Cluster?
+    /// The most recent state that had a leader. It is kept during DCS outages.
+    private(set) var lastWithLeader: Cluster?
+    private(set) var lastReadAt: WallTime?
+    /// Tracks the newest versions that this member has read or written.
+    private(set) var rollbackDetector = RollbackDetector()
+
+    /// The current state or, during a DCS outage, the last state with a leader.
+    var lastKnown: Cluster? { current ?? lastWithLeader }
+
+    /// Returns the member's last published state. Its key might have expired together with the leader lock (HA-383).
+    func lastKnownMember(_ name: MemberName) -> Member? { current?.member(name) ?? lastWithLeader?.member(name) }
+
+    /// Resolves a replication target to its address.
+    func upstream(for target: FollowTarget, _ settings: ClusterSettings) -> Upstream {
+        switch target {
+        case .nobody: .nobody
+        case .remote: settings.standbyCluster.map(Upstream.remote) ?? .nobody
+        case .member(let name): Upstream(member: lastKnownMember(name))
+        }
+    }
+
+    // MARK: Reads
+
+    func recordRead(_ cluster: Cluster, at time: WallTime) {
+        current = cluster
+        lastReadAt = time
+        if !cluster.isUnlocked { lastWithLeader = cluster }
+    }
+
+    func markUnreachable() { current = nil }
+
+    /// Remembers the versions in `cluster`, so that a later read with older versions is detected as a rollback.
+    func trackVersions(in cluster: Cluster, me: MemberName, at now: Moment, ttl: Duration) {
+        rollbackDetector.observe(cluster, me: me, at: now, ttl: ttl)
+    }
+
+    func recordRollback(to cluster: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
+        rollbackDetector.recordRollback(to: cluster, at: now, ttl: ttl, reclaimDeadline: reclaimDeadline)
+    }
+
+    func recordRollbackRepair() { rollbackDetector.recordRepair() }
+
+    // MARK: Writes by this member
+
+    func recordLockHeld(by name: MemberName) {
+        if current?.leader?.name != name { current?.leader = Leader(name: name) }
+    }
+
+    func recordLockReleased(by name: MemberName) {
+        if current?.leader?.name == name { current?.leader = nil }
+    }
+
+    func recordClaim(of timeline: Timeline) {
+        current?.claimedTimeline = timeline
+        rollbackDetector.recordClaim(timeline)
+    }
+
+    func recordWrite(_ successors: TakeoverList) {
+        current?.successors = successors
+        rollbackDetector.recordWrite(successors)
+    }
+
+    func recordWrite(_ sync: SyncState, version: KeyVersion?) {
+        var sync = sync
+        sync.version = version
+        current?.sync = sync
+        rollbackDetector.recordWrite(sync)
+    }
+}

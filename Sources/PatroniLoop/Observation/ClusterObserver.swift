@@ -1,0 +1,107 @@
+// Reads the cluster state from the DCS and passes it to the components that depend on it.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class ClusterObserver {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let applier: ConfigurationApplier
+    private let rollback: RollbackHandler
+    private let failsafe: FailsafeMembership
+    private let takeoverLists: TakeoverLists
+    private let leaderMonitor: LeaderMonitor
+    private let walReceiver: WALReceiverMonitor
+    private let dcs: any ConfigurationStore
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, jobs: JobStatus, lease: LeaseStatus,
+        leaseKeeper: LeaseKeeper,
+        applier: ConfigurationApplier, rollback: RollbackHandler, failsafe: FailsafeMembership,
+        takeoverLists: TakeoverLists, leaderMonitor: LeaderMonitor, walReceiver: WALReceiverMonitor,
+        dcs: any ConfigurationStore, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.jobs = jobs
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.applier = applier
+        self.rollback = rollback
+        self.failsafe = failsafe
+        self.takeoverLists = takeoverLists
+        self.leaderMonitor = leaderMonitor
+        self.walReceiver = walReceiver
+        self.dcs = dcs
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Reads the DCS for the cycle that began at `start` (HA-019).
+    func observe(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> StoreView {
+        do throws(StoreFailure) {
+            let state = try await readDetectingRollback(by: lease.dcsDeadline())
+            await distribute(state, requestedAt: start)
+            return .cluster(state)
+        } catch {
+            cluster.markUnreachable()
+            return .silent(error)
+        }
+    }
+
+    private func readDetectingRollback(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+        let (known, start) = (rollback.knownState, now)
+        var state = try await read(by: deadline)
+        if known.isAhead(of: state) {
+            state = try await dcs.readNewest(by: deadline)
+            if known.isAhead(of: state) { rollback.recordRollback(to: state, requestedAt: start) }
+        }
+        cluster.trackVersions(in: state, me: me, at: now, ttl: settings.ttl)
+        return state
+    }
+
+    /// Uses the watch cache while the cluster is stable. After a DCS outage, in a leader race and during a promotion, the state
+    /// is read from the DCS servers.
+    private func read(by deadline: Moment) async throws(StoreFailure) -> Cluster {
+        if cluster.current != nil, lease.current.race == nil, !jobs.isPromoting {
+            let cached = try await dcs.readCluster(by: deadline)
+            if isStable(cached) { return cached }
+        }
+        return try await dcs.readNewest(by: deadline)
+    }
+
+    /// Returns true if the leader is unchanged and responding, the lease is consistent with it, and no failover is requested.
+    private func isStable(_ cached: Cluster) -> Bool {
+        // The DCS server behind the cache might be the last one to register that the leader is down.
+        guard !walReceiver.isStalled, leaderMonitor.unresponsiveLeader == nil else { return false }
+        guard let leader = cached.leaderName, leader == cluster.current?.leader?.name else { return false }
+        guard cached.failover == nil, cached.initialize.identifier != nil else { return false }
+        return lease.isValid == (leader == me)
+    }
+
+    private func distribute(_ state: Cluster, requestedAt start: Moment, isolation: isolated any Actor = #isolation)
+        async
+    {
+        if state.complaints != cluster.current?.complaints {
+            for complaint in state.complaints { log.warning("In the store: \(complaint)") }
+        }
+        cluster.recordRead(state, at: time.wallTime)
+        leaseKeeper.observe(state)
+        failsafe.observe(state)
+        await applier.apply(state.configuration)
+        takeoverLists.observe(state, requestedAt: start)
+    }
+}

@@ -1,0 +1,88 @@
+// Starts an HA cycle when a relevant DCS key changes or the postmaster exits.
+
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class EventWatcher {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let leaderMonitor: LeaderMonitor
+    private let wakeUp: WakeUpSignal
+    private let dcs: any ConfigurationStore
+    private let monitor: any ServerMonitoring
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, leaderMonitor: LeaderMonitor,
+        wakeUp: WakeUpSignal, dcs: any ConfigurationStore, monitor: any ServerMonitoring, time: any TimeSource
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.leaderMonitor = leaderMonitor
+        self.wakeUp = wakeUp
+        self.dcs = dcs
+        self.monitor = monitor
+        self.time = time
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Starts watching. The caller cancels the returned tasks to stop.
+    func start(isolation: isolated any Actor = #isolation) -> [Task<Void, Never>] {
+        let changes = dcs.changes
+        let dcsWatch = Task { for await change in changes { handle(change, isolation: isolation) } }
+        let exits = monitor.exits
+        let postmasterWatch = Task { [wakeUp] in for await _ in exits { wakeUp.wake(.postgres) } }
+        return [dcsWatch, postmasterWatch]
+    }
+
+    /// Changes to the leader lock, the settings and requests always start a cycle. Other changes start one only if this member
+    /// depends on them (DCS-104).
+    private func handle(_ change: StoreChange, isolation: isolated any Actor = #isolation) {
+        let leader = cluster.current?.leader?.name
+        switch change {
+        case .leader: wakeUp.wake(.leaderKey)
+        case .configuration, .failover, .sync, .initialize, .upgrade, .missedSome: wakeUp.wake(.dcs)
+        // Permanent slots on a replica track the leader's slots, so that their consumers receive few duplicates after a failover.
+        case .status: if leader != me, cluster.current?.hasPermanentSlots == true { wakeUp.wake(.dcs) }
+        case .member(let name):
+            if name == me { return }
+            // A new member needs a replication slot.
+            if cluster.current?.hasMember(name) != true { return wakeUp.wake(.member) }
+            // The leader's member key is irrelevant while this replica is streaming from the leader.
+            let isAwaitedLeader = name == leader && postgres.status.running?.isStreaming != true
+            let tracksStandbys = (settings.managesSynchronousStandbys || settings.sealsAlways) && leader == me
+            // The other member might also have lost contact with the leader, or might have sealed.
+            let isLeaderSuspect = leaderMonitor.unresponsiveLeader != nil
+            guard isAwaitedLeader || tracksStandbys || isLeaderSuspect else { return }
+            Task {
+                _ = isolation
+                await wakeIfChanged(name)
+            }
+        }
+    }
+
+    /// Starts a cycle if more than the member's WAL positions has changed. For example, the leader has finished its promotion.
+    private func wakeIfChanged(_ name: MemberName) async {
+        let cached = cluster.current?.member(name)
+        guard let state = try? await dcs.readCluster(by: now + .seconds(1)) else { return }
+        if state.member(name)?.withoutProgress != cached?.withoutProgress { wakeUp.wake(.member) }
+    }
+}
+
+extension Member {
+    /// The member without its replication progress, which changes constantly.
+    fileprivate var withoutProgress: Member {
+        var member = self
+        (member.position, member.receivedPosition, member.replayedPosition) = (nil, nil, nil)
+        member.replicationState = nil
+        return member
+    }
+}

@@ -1,0 +1,88 @@
+// Collects the state of the components into the `Observation` that the rules decide on.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class ObservationBuilder {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let requests: RequestQueue
+    private let failsafe: FailsafeMembership
+    private let seals: SealKeeper
+    private let suspension: SuspensionController
+    private let duplicates: MemberKeyGuard
+    private let walReceiver: WALReceiverMonitor
+    private let leaseGuard: any LeaseGuard
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        jobs: JobStatus, lease: LeaseStatus, requests: RequestQueue, failsafe: FailsafeMembership, seals: SealKeeper,
+        suspension: SuspensionController, duplicates: MemberKeyGuard, walReceiver: WALReceiverMonitor,
+        leaseGuard: any LeaseGuard, time: any TimeSource
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+        self.lease = lease
+        self.requests = requests
+        self.failsafe = failsafe
+        self.seals = seals
+        self.suspension = suspension
+        self.duplicates = duplicates
+        self.walReceiver = walReceiver
+        self.leaseGuard = leaseGuard
+        self.time = time
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// The cached state, including the current job, as the rules evaluate it.
+    var situation: Situation { Situation(current(), memory.current) }
+
+    /// Returns an observation of the cached state.
+    func current(ignoringJob: Bool = false) -> Observation {
+        let unread = StoreFailure(.unreachable, "the store has not been read yet")
+        return observation(of: cluster.current.map(StoreView.cluster) ?? .silent(unread), ignoringJob: ignoringJob)
+    }
+
+    func observation(of view: StoreView, ignoringJob: Bool = false) -> Observation {
+        let server = postgres.latest
+        var observation = Observation(
+            now: now, wallTime: time.wallTime, me: me, tags: config.local.tags, settings: settings, store: view,
+            lastClusterWithLeader: cluster.lastWithLeader, directory: server.directory, server: server.status,
+            ownBeginning: server.beginning, job: ignoringJob ? nil : jobs.current, lease: lease.current.claim,
+            mayBootstrap: config.local.bootstrap != nil, mayCloneWithoutLeader: postgres.canCloneWithoutLeader,
+            missingSlots: server.missingSlots, isShuttingDown: requests.isShuttingDown, failsafe: failsafe.view)
+        observation.streamObstacle = walReceiver.obstacle
+        observation.watchdogProblem = leaseGuard.defect
+        observation.sealing = seals.view
+        observation.nameConflict = duplicates.conflict
+        observation.rollback = cluster.rollbackDetector.rollback
+        observation.hasPromotionRequest = server.hasPromotionRequest ? true : nil
+        observation.suspendedSince = suspension.requiredSince
+        return observation
+    }
+
+    /// Returns the job that an operator's request would start in the cached state, or the reason for refusing the request.
+    func evaluate(_ request: OperatorRequest) -> OperatorAnswer {
+        request.answer(current(), memory.current, isRestartPending: !postgres.latest.pendingRestart.isEmpty)
+    }
+
+    /// Returns the server that this member should replicate from.
+    func desiredUpstream() -> Upstream {
+        cluster.upstream(for: situation.followTarget, settings)
+    }
+}

@@ -1,0 +1,74 @@
+// Queries the state of PostgreSQL within a deadline.
+
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class PostgresObserver {
+    /// A query that has not returned yet. No second query is started while it is pending.
+    private var pendingQuery: PendingAnswer<ServerLook>?
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let requests: RequestQueue
+    private let leaseKeeper: LeaseKeeper
+    private let suspension: SuspensionController
+    private let monitor: any ServerMonitoring
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        jobs: JobStatus, requests: RequestQueue, leaseKeeper: LeaseKeeper, suspension: SuspensionController,
+        monitor: any ServerMonitoring, time: any TimeSource
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+        self.requests = requests
+        self.leaseKeeper = leaseKeeper
+        self.suspension = suspension
+        self.monitor = monitor
+        self.time = time
+    }
+
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Queries PostgreSQL outside a cycle and stores the result.
+    func refresh(isolation: isolated any Actor = #isolation) async { postgres.record(await query(startedAt: now)) }
+
+    /// Returns the state of PostgreSQL, which is `unresponsive` if the query times out. The lease is updated immediately, because
+    /// an unresponsive DCS can delay the rest of the cycle.
+    func query(startedAt start: Moment, isolation: isolated any Actor = #isolation) async -> ServerLook {
+        let deadline = start + Timeouts.query
+        let timedOut = ServerLook(
+            directory: postgres.latest.directory, status: .unresponsive("PostgreSQL could not be looked at in time"),
+            slots: postgres.latest.slots, pendingRestart: postgres.latest.pendingRestart)
+        // The result of a pending query predates this cycle, so a new query follows it.
+        if let pendingQuery, await pendingQuery.value(by: deadline, time: time) == nil { return timedOut }
+        let timeline = cluster.current?.leaderMember?.timeline
+        let query = PendingAnswer<ServerLook>()
+        Task { [monitor] in query.give(await monitor.observe(leaderTimeline: timeline, by: deadline)) }
+        pendingQuery = query
+        guard let state = await query.value(by: deadline + Timeouts.queryGrace, time: time) else { return timedOut }
+        pendingQuery = nil
+        updateLease(with: state)
+        return state
+    }
+
+    private func updateLease(with state: ServerLook, isolation: isolated any Actor = #isolation) {
+        // A standby with a promotion request can open as a primary at any moment, so the fencer's deadline must stay.
+        let status = state.hasPromotionRequest && state.status.running != nil ? .starting : state.status
+        suspension.observe(isSuspended: state.isSuspended, isStopped: status == .stopped)
+        // A crashed primary is restarted as a primary.
+        let restartsAsPrimary = memory.role == .primary && !jobs.isDemoting && !requests.isClosed
+        let mayWrite = status == .stopped ? restartsAsPrimary : status.isPrimary || !settings.isStandbyCluster
+        leaseKeeper.observe(status, mayWrite: mayWrite, isStopping: jobs.isDemoting)
+    }
+}

@@ -1,0 +1,37 @@
+// The state of the local PostgreSQL server as last observed.
+
+import PatroniClusterModel
+import PatroniPorts
+import PatroniSupport
+
+final class PostgresStateCache {
+    private(set) var latest = ServerLook(directory: .empty, status: .stopped)
+    /// When the status query of the last cycle began.
+    private(set) var observedAt: Moment
+    /// Whether a replica creation method works without a leader. It is updated only while the data directory is empty.
+    private(set) var canCloneWithoutLeader = false
+    /// Whether the callbacks have been notified that PostgreSQL is running.
+    private(set) var isStartAnnounced = false
+
+    init(at now: Moment) { observedAt = now }
+
+    var status: ServerStatus { latest.status }
+
+    /// The current WAL write position, or nil unless the server is a primary.
+    var primaryLSN: LSN? {
+        if case .primary(let position)? = status.running?.recovery { position } else { nil }
+    }
+
+    /// The delay before a failed operation is retried. It is longer while PostgreSQL rejects connections, because PostgreSQL
+    /// logs every rejection.
+    func retryDelay(loopWait: Duration) -> Duration { status.refusal == nil ? .seconds(1) : loopWait }
+
+    /// Stores the result of a status query. If `start` is nil, ``observedAt`` is left unchanged.
+    func record(_ state: ServerLook, queriedAt start: Moment? = nil) {
+        latest = state
+        if let start { observedAt = start }
+    }
+
+    func recordCloneCapability(withoutLeader isPossible: Bool) { canCloneWithoutLeader = isPossible }
+    func markStartAnnounced() { isStartAnnounced = true }
+}

@@ -1,0 +1,73 @@
+// Tracks the progress of synchronous replication and plans its next step. It performs no I/O.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniSupport
+
+final class SyncPlanner {
+    private var plan = SynchronousReplication()
+    /// Until when synchronous standbys are allowed to reconnect to a new primary (HA-191).
+    private(set) var graceUntil: Moment?
+
+    private let config: ActiveConfiguration
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(config: ActiveConfiguration, time: any TimeSource, log: Logger) {
+        self.config = config
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    var lastWrittenVersion: KeyVersion? { plan.lastWritten }
+    /// Whether this leader has attempted a change since the last reset.
+    var hasAttemptedChange: Bool { plan.hasTried }
+    /// Whether this standby has set the `synchronous_standby_names` that it needs after a promotion.
+    var hasPreparedNames: Bool { plan.isReady }
+
+    /// Returns the next step towards the desired state, and logs the standbys that have newly become a problem.
+    func nextStep(in cluster: Cluster, status: SynchronousStatus) -> SynchronousReplication.Step {
+        let view = SynchronousReplication.View(
+            me: me, settings: settings, members: cluster.members, sync: cluster.sync, status: status, now: now,
+            graceUntil: graceUntil)
+        let previous = plan
+        let step = plan.step(view)
+        for stream in status.streams where plan.progress.isStalled(stream.name) {
+            guard !stream.isStranger, !previous.progress.isStalled(stream.name) else { continue }
+            let timeout = ConfirmationProgress.patience(settings).wholeSeconds
+            log.warning(
+                "\(stream.name) is connected but has confirmed nothing for \(timeout) s: commits shall not wait for it until it has caught up"
+            )
+        }
+        for name in plan.strangers where !previous.strangers.contains(name) {
+            log.warning(
+                "something that is not \(name) streams under its name: commits wait for both, as PostgreSQL can't tell them apart. Give it an application_name of its own"
+            )
+        }
+        return step
+    }
+
+    /// Records the outcome of a write to `/sync`.
+    func recordWrite(_ outcome: WriteOutcome) { plan.learned(outcome) }
+    func recordNamesApplied(_ names: SynchronousNames) { plan.namesWereSet(names) }
+    func recordNamesFailure() { plan.namesWereNotSet() }
+    func recordPreparedNames(_ names: SynchronousStandbyNames) { plan.isReady = names.isSomebody }
+
+    /// Gives the synchronous standbys one `loop_wait` to reconnect after a start or a promotion.
+    func beginGracePeriod() { graceUntil = now + settings.loopWait }
+
+    func reset() { plan = SynchronousReplication() }
+
+    /// Resets the plan, but keeps the names that this standby has prepared.
+    func resetForPromotion() {
+        let isReady = plan.isReady
+        reset()
+        plan.isReady = isReady
+    }
+}

@@ -1,0 +1,288 @@
+// Keeps the `/sync` key and `synchronous_standby_names` consistent with each other and with the connected standbys.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Executes the steps that ``SyncPlanner`` plans.
+final class SyncReplicationManager {
+    /// The names that were last logged.
+    private var loggedNames: SynchronousNames?
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let syncPlanner: SyncPlanner
+    private let takeoverLists: TakeoverLists
+    private let heartbeats: HeartbeatService
+    private let board: StatusBoard
+    private let wakeUp: WakeUpSignal
+    private let dcs: any ConfigurationStore
+    private let synchronous: any SynchronousCommitControl
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, jobs: JobStatus,
+        lease: LeaseStatus, syncPlanner: SyncPlanner, takeoverLists: TakeoverLists, heartbeats: HeartbeatService,
+        board: StatusBoard, wakeUp: WakeUpSignal, dcs: any ConfigurationStore,
+        synchronous: any SynchronousCommitControl, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.jobs = jobs
+        self.lease = lease
+        self.syncPlanner = syncPlanner
+        self.takeoverLists = takeoverLists
+        self.heartbeats = heartbeats
+        self.board = board
+        self.wakeUp = wakeUp
+        self.dcs = dcs
+        self.synchronous = synchronous
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Whether the standbys must also be checked between cycles. Commits hang while a synchronous standby is down.
+    var needsPolling: Bool { settings.managesSynchronousStandbys && lease.isValid && postgres.status.isPrimary }
+
+    /// Whether a new primary should briefly postpone its checkpoint, so that its first standby can connect. The checkpointer
+    /// activates `synchronous_standby_names`, but not during an immediate checkpoint.
+    var isAwaitingFirstStandby: Bool {
+        guard postgres.latest.awaitsCheckpoint, settings.managesSynchronousStandbys, let state = cluster.current,
+            state.sync.standbys.isEmpty, let grace = syncPlanner.graceUntil,
+            now < grace - settings.loopWait + .seconds(3)
+        else { return false }
+        return state.members.contains { $0.name != me && $0.isRunning && $0.tags.maySync }
+    }
+
+    /// Takes steps until the desired state or `deadline` is reached, even in maintenance mode (HA-168). Returns the delay until
+    /// the next attempt, or nil if there is nothing to do.
+    func reconcile(until deadline: Moment, isolation: isolated any Actor = #isolation) async -> Duration? {
+        guard cluster.current?.leader?.name == me, postgres.status.isPrimary else {
+            // A promotion selects the synchronous standbys, and the new primary continues from that state.
+            if !jobs.isPromoting { syncPlanner.reset() }
+            await prepareStandby()
+            return nil
+        }
+        while lease.isValid, jobs.isIdle, let state = cluster.current {
+            guard settings.managesSynchronousStandbys || !state.sync.isEmpty || syncPlanner.hasAttemptedChange else {
+                return await restoreConfiguredNames() ? nil : .seconds(1)
+            }
+            if settings.isSynchronous, takeoverLists.allowances.successors.isExposed { return .milliseconds(100) }
+            guard let status = await synchronous.synchronousStatus(by: now + Timeouts.query) else {
+                return postgres.retryDelay(loopWait: settings.loopWait)
+            }
+            switch syncPlanner.nextStep(in: state, status: status) {
+            case .steady: return nil
+            case .useConfigured: return await restoreConfiguredNames() ? nil : .seconds(1)
+            case .publish(let sync, let cause):
+                guard await publish(sync, replacing: state.sync, because: cause) else { return .seconds(1) }
+            case .setNames(let names):
+                guard await apply(names) else { return .seconds(1) }
+            case .wait: await time.sleep(until: now + .milliseconds(50))
+            }
+            if now >= deadline { return .seconds(1) }
+        }
+        return nil
+    }
+
+    // MARK: The /sync key
+
+    /// Replaces `/sync` by compare-and-swap, and updates the state that is derived from the key.
+    func writeSyncKey(_ state: SyncState, ifVersion version: KeyVersion?, isolation: isolated any Actor = #isolation)
+        async -> WriteOutcome
+    {
+        // `/sync` guarantees that no acknowledged commit is lost, which a takeover through `successors` would violate.
+        if !state.isEmpty, takeoverLists.allowances.successors.isExposed {
+            return .unknown(StoreFailure(.unavailable, "standbys that commits don't wait for may still take over"))
+        }
+        let outcome = await dcs.writeSync(state, ifVersion: version, by: lease.dcsDeadline())
+        syncPlanner.recordWrite(outcome)
+        await heartbeats.listWasWritten(TakeoverList(state), outcome)
+        if case .written(let written?) = outcome { cluster.recordWrite(state, version: written) }
+        return outcome
+    }
+
+    /// Writes and logs one step. Returns false if the DCS must be read again before the next step.
+    private func publish(
+        _ state: SyncState, replacing old: SyncState, because cause: SynchronousReplication.Cause,
+        isolation: isolated any Actor = #isolation
+    ) async -> Bool {
+        switch await writeSyncKey(state, ifVersion: old.version) {
+        case .written(let version):
+            log.info("\(cause.logMessage(me: me, from: old, to: state))")
+            guard version != nil else { return false }
+            board.publish()
+            return true
+        case .conflict:
+            log.info("Synchronous replication key updated by someone else")
+            wakeUp.wake(.synchronous)
+        case .unknown(let failure): log.warning("Updating sync state failed: \(failure)")
+        }
+        return false
+    }
+
+    // MARK: synchronous_standby_names
+
+    /// Reverts the parameter to the operator's value. Returns false on failure.
+    func restoreConfiguredNames() async -> Bool {
+        loggedNames = nil
+        do throws(JobFailure) {
+            try await synchronous.setSynchronousNames(.configured, by: now + Timeouts.query)
+            syncPlanner.reset()
+            return true
+        } catch {
+            log.error("synchronous_standby_names could not be given back: \(error)")
+            return false
+        }
+    }
+
+    /// Sets the names that the first commits after a promotion must wait for.
+    func applyForPromotion(_ names: SynchronousNames) async throws(JobFailure) {
+        // In strict mode the promotion cannot proceed without the names, so a slow server gets more time.
+        let timeout = settings.isSynchronousModeStrict ? max(settings.retryTimeout, Timeouts.query) : Timeouts.query
+        do throws(JobFailure) {
+            try await synchronous.setSynchronousNames(.managed(names.text), by: now + timeout)
+        } catch {
+            log.error("synchronous_standby_names could not be set: \(error)")
+            syncPlanner.recordNamesFailure()
+            throw error
+        }
+        syncPlanner.recordNamesApplied(names)
+    }
+
+    private func apply(_ names: SynchronousNames) async -> Bool {
+        // The change is logged once, even if PostgreSQL does not apply it.
+        let isNew = names != loggedNames
+        loggedNames = names
+        if isNew { logChange(to: names) }
+        do throws(JobFailure) {
+            try await synchronous.setSynchronousNames(.managed(names.text), by: now + Timeouts.query)
+        } catch {
+            syncPlanner.recordNamesFailure()
+            log.log(level: isNew ? .warning : .debug, "synchronous_standby_names is not in force yet: \(error)")
+            return false
+        }
+        syncPlanner.recordNamesApplied(names)
+        return true
+    }
+
+    private func logChange(to names: SynchronousNames) {
+        let list = names.names.map(\.text)
+        if settings.synchronousMode == .quorum {
+            log.info(
+                "Setting synchronous replication to \(names.hasAnybody ? 0 : names.count) of \(list.count) (\(list.joined(separator: ", ")))"
+            )
+            if names.hasAnybody {
+                log.warning(
+                    "Replication factor 2 requested, but 0 synchronous standbys available. Commits will be delayed.")
+            }
+            return
+        }
+        if names.hasAnybody { log.warning("No standbys available!") }
+        log.info("Assigning synchronous standby status to [\(list.map { "'\($0)'" }.joined(separator: ", "))]")
+    }
+
+    /// Sets the names on a standby in advance of a promotion. Commits become synchronous only after the checkpointer has read the
+    /// names, which can take minutes. No names are set if no standby would remain, because commits would hang for just as long.
+    /// No names are set in maintenance mode either, because no agent would maintain them after a manual promotion.
+    private func prepareStandby() async {
+        guard jobs.isIdle, let standby = postgres.status.running, !standby.isPrimary, standby.refusal == nil,
+            let state = cluster.current
+        else { return }
+        var names = SynchronousStandbyNames.configured
+        if settings.managesSynchronousStandbys {
+            // Only a synchronous standby can be promoted. `/sync` is briefly empty after a failover, so the other standbys keep
+            // their names instead of changing them twice.
+            guard settings.isPaused || state.sync.hasStandby(me) else { return }
+            let terms = Promotion.Terms(
+                me: me, settings: settings, sync: state.sync, canWaitForAny: standby.version >= 100_000)
+            names = .managed(settings.isPaused ? nil : terms.firstNames.text)
+        }
+        do throws(JobFailure) {
+            try await synchronous.setSynchronousNames(names, by: now + Timeouts.query)
+            syncPlanner.recordPreparedNames(names)
+        } catch { log.debug("this standby is not ready to let commits wait: \(error)") }
+    }
+
+    // MARK: Starting a primary
+
+    /// Sets the names so that the first commits meet the guarantee of `/sync`. In priority mode they wait for all listed standbys,
+    /// and in quorum mode for the number of listed standbys minus the quorum.
+    func prepareForPrimaryStart(isolation: isolated any Actor = #isolation) async {
+        guard settings.managesSynchronousStandbys else { return }
+        let names = await stabilizeSyncKey().map(requiredNames) ?? allCandidateNames
+        do throws(JobFailure) {
+            try await synchronous.setSynchronousNames(.managed(names.text), by: now + Timeouts.query)
+        } catch { log.error("synchronous_standby_names could not be prepared: \(error)") }
+    }
+
+    /// Rewrites `/sync` and returns its content, or nil if the DCS does not respond. A delayed write by this agent or a previous
+    /// one could otherwise still list a standby that commits do not wait for. The new version makes that write fail.
+    private func stabilizeSyncKey(isolation: isolated any Actor = #isolation) async -> SyncState? {
+        var current = cluster.current?.sync ?? .none
+        for _ in 0..<3 {
+            // In maintenance mode, a primary without a lease leaves an empty `/sync` unchanged. Its name in the key could prevent
+            // the promotion of other members.
+            if current.isEmpty, !lease.isValid { return current }
+            let state = current.isEmpty ? SyncState(leader: me, standbys: []) : current.unversioned
+            switch await writeSyncKey(state, ifVersion: current.version) {
+            case .written: return state
+            case .conflict:
+                guard let newest = try? await dcs.readNewest(by: lease.dcsDeadline()) else { return nil }
+                current = newest.sync
+            case .unknown: return nil
+            }
+        }
+        return nil
+    }
+
+    private func requiredNames(for sync: SyncState) -> SynchronousNames {
+        let listed = sync.leader?.matches(me) == true ? sync.standbys : []
+        return listed.count <= sync.quorum || listed.isEmpty
+            ? minimalNames : .first(listed.count - sync.quorum, of: listed)
+    }
+
+    /// Every member that `/sync` might list. These names are used until the DCS responds.
+    private var allCandidateNames: SynchronousNames {
+        let others = (cluster.current?.members ?? []).filter { $0.name != me && $0.tags.maySync }.map(\.name)
+        return others.isEmpty ? minimalNames : .all(others)
+    }
+
+    private var minimalNames: SynchronousNames { settings.isSynchronousModeStrict ? .anybody : .nobody }
+}
+
+extension SynchronousReplication.Cause {
+    fileprivate func logMessage(me: MemberName, from old: SyncState, to new: SyncState) -> String {
+        func list(_ state: SyncState) -> String { "[" + state.standbys.map { "'\($0)'" }.joined(separator: ", ") + "]" }
+        switch self {
+        case .enabled: return "Enabled synchronous replication"
+        case .disabled: return "Disabled synchronous replication"
+        case .otherLeader(let other):
+            return "Inconsistent state of /sync key detected, leader = \(other) doesn't match \(me), "
+                + "updating synchronous replication key"
+        case .mismatch:
+            return "Inconsistent state between synchronous_standby_names = \(list(new)) and /sync = \(list(old)) key "
+                + "detected, updating synchronous replication key..."
+        case .settling where old.standbys == new.standbys && old.quorum == new.quorum:
+            return "Writing the synchronous replication key anew: an earlier write may still be on its way"
+        case .quorum:
+            return "Setting leader to \(me), quorum to \(new.quorum) of \(new.standbys.count) "
+                + "(\(new.standbys.map(\.text).joined(separator: ", ")))"
+        case .shrinking, .settling:
+            return "Updating synchronous privilege temporarily from \(list(old)) to \(list(new))"
+        case .confirmed: return "Synchronous standby status assigned to \(list(new))"
+        }
+    }
+}

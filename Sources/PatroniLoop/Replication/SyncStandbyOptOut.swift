@@ -1,0 +1,65 @@
+// Removes this member from the synchronous standbys before a planned stop, which would otherwise block commits (HA-155, HA-393).
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class SyncStandbyOptOut {
+    /// While this is true, the member key carries the tag `nosync`.
+    private(set) var isRequested = false
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let requests: RequestQueue
+    private let dcs: any ConfigurationStore
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, requests: RequestQueue,
+        dcs: any ConfigurationStore, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.requests = requests
+        self.dcs = dcs
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Publishes the tag through `publishMember` and waits for the leader to choose another standby, for at most twice
+    /// `loop_wait`. Nothing is requested when the agent exits in maintenance mode, because PostgreSQL keeps running.
+    func request(publishMember: (_ deadline: Moment) async -> WriteOutcome) async {
+        guard settings.managesSynchronousStandbys, !(settings.isPaused && requests.isShuttingDown),
+            config.local.tags.maySync, postgres.status.running != nil, isSynchronousStandby(in: cluster.current)
+        else { return }
+        isRequested = true
+        let deadline = now + settings.loopWait * 2
+        log.info("asking the leader to choose another synchronous standby")
+        while now < deadline {
+            let outcome = await publishMember(now + settings.retryTimeout)
+            guard outcome.isWritten, let state = try? await dcs.readCluster(by: now + settings.retryTimeout)
+            else { return log.warning("the store does not answer, stopping without being released") }
+            if !isSynchronousStandby(in: state) { return }
+            await time.sleep(until: now + .milliseconds(500))
+        }
+        log.warning("the leader has not chosen another synchronous standby, stopping anyway")
+    }
+
+    /// Makes this member eligible as a synchronous standby again.
+    func withdraw() { isRequested = false }
+
+    private func isSynchronousStandby(in state: Cluster?) -> Bool {
+        state?.sync.isWaiting(for: me, leader: state?.leader?.name) == true
+    }
+}

@@ -1,0 +1,78 @@
+// Wakes a stalled WAL receiver, and diagnoses the cause if the receiver remains stalled.
+
+import PatroniClusterModel
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class WALReceiverMonitor {
+    private var state = WALReceiverState()
+    private var isWaking = false
+    private var isDiagnosing = false
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+    private let wakeUp: WakeUpSignal
+    private let replication: any ReplicationControl
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, memory: DecisionMemory, jobs: JobStatus,
+        wakeUp: WakeUpSignal, replication: any ReplicationControl, time: any TimeSource
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.memory = memory
+        self.jobs = jobs
+        self.wakeUp = wakeUp
+        self.replication = replication
+        self.time = time
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    var isStalled: Bool { state.stalledSince != nil }
+    /// Why the upstream server sends no WAL, if that is known.
+    var obstacle: StreamObstacle? { state.obstacle }
+
+    func observe(_ status: ServerStatus) { state.observe(status, at: now) }
+    func recordServerStart() { state.recordStart() }
+
+    /// Makes the receiver retry as soon as the DCS shows a running leader. PostgreSQL itself waits five seconds after a failure.
+    func wakeIfStalled(isolation: isolated any Actor = #isolation) {
+        guard jobs.isIdle, !isWaking, isUpstreamRunning, state.beginWakeUp() else { return }
+        isWaking = true
+        Task {
+            _ = isolation
+            await replication.wakeReceiver()
+            await time.sleep(until: now + .milliseconds(300))
+            isWaking = false
+            wakeUp.wake(.receiver)
+        }
+    }
+
+    /// Queries the upstream server in the background, because an unresponsive server must not delay the cycle.
+    func diagnoseIfStalled(upstream: @autoclosure () -> Upstream, isolation: isolated any Actor = #isolation) {
+        guard jobs.isIdle, !isDiagnosing, cluster.current?.isUnlocked == false,
+            state.beginDiagnosis(at: now, every: settings.loopWait)
+        else { return }
+        isDiagnosing = true
+        let upstream = upstream()
+        Task {
+            _ = isolation
+            let obstacle = await replication.streamObstacle(from: upstream, by: now + .seconds(5))
+            isDiagnosing = false
+            if state.recordDiagnosis(obstacle) { wakeUp.wake(.receiver) }
+        }
+    }
+
+    private var isUpstreamRunning: Bool {
+        guard let leader = cluster.current?.leaderMember else { return false }
+        if leader.name == me { return memory.role == .standbyLeader }
+        return leader.role == .primary || leader.role == .standbyLeader
+    }
+}

@@ -1,0 +1,74 @@
+// The history of a standby's WAL receiver over consecutive status queries.
+
+import PatroniClusterModel
+import PatroniSupport
+
+/// A receiver that connects and fails briefly appears to be streaming, so streaming counts only after it has lasted.
+struct WALReceiverState {
+    /// How often the agent wakes a stalled receiver before it relies on PostgreSQL's own retry interval.
+    static let maximumWakeUps = 12
+    /// A failing receiver never streams for this long.
+    static let minimumStreamingTime: Duration = .seconds(1)
+
+    /// Since when no WAL has arrived. Nil while the standby is streaming, and on a server that is not a standby.
+    private(set) var stalledSince: Moment?
+    private var streamingSince: Moment?
+    private var remainingWakeUps = 0
+    /// The result of the last diagnosis.
+    private(set) var obstacle: StreamObstacle?
+    private var diagnosedAt: Moment?
+
+    /// Resets the state after a start of the standby.
+    mutating func recordStart() {
+        self = WALReceiverState()
+        remainingWakeUps = Self.maximumWakeUps
+    }
+
+    mutating func observe(_ status: ServerStatus, at now: Moment) {
+        switch status {
+        // The state of the receiver is unknown.
+        case .starting, .unresponsive: return
+        case .running(let server) where !server.isPrimary: break
+        case .running, .stopped:
+            self = WALReceiverState()
+            return
+        }
+        guard status.running?.isStreaming == true else {
+            streamingSince = nil
+            stalledSince = stalledSince ?? now
+            return
+        }
+        let since = streamingSince ?? now
+        streamingSince = since
+        if stalledSince == nil || now - since >= Self.minimumStreamingTime {
+            (stalledSince, obstacle) = (nil, nil)
+            remainingWakeUps = Self.maximumWakeUps
+        }
+    }
+
+    /// Returns true, and counts the attempt, if the receiver should be woken now.
+    mutating func beginWakeUp() -> Bool {
+        guard stalledSince != nil, streamingSince == nil, remainingWakeUps > 0 else { return false }
+        remainingWakeUps -= 1
+        return true
+    }
+
+    /// Returns true, and records the attempt, if the receiver has been stalled and undiagnosed for `interval`.
+    mutating func beginDiagnosis(at now: Moment, every interval: Duration) -> Bool {
+        // The upstream server logs every attempt, and WAL that has been removed does not come back.
+        let retryInterval = if case .logRemoved = obstacle { max(interval, .seconds(60)) } else { interval }
+        guard let stalledSince, now - stalledSince >= interval, diagnosedAt.map({ now - $0 >= retryInterval }) ?? true
+        else { return false }
+        diagnosedAt = now
+        return true
+    }
+
+    /// Returns true if the result differs from the previous one.
+    mutating func recordDiagnosis(_ result: StreamObstacle?) -> Bool {
+        guard stalledSince != nil, result != obstacle else { return false }
+        obstacle = result
+        // The obstacle has been removed, so the receiver should retry immediately.
+        if result == nil { remainingWakeUps = max(remainingWakeUps, 1) }
+        return true
+    }
+}

@@ -1,0 +1,89 @@
+// A failover drill, in which this primary behaves as if its host had failed until another member is the leader.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class FailoverDrill {
+    /// If no replica has taken over this long after the lease has expired, this member rejoins. A drill must not become an outage.
+    private static let takeoverTimeout: Duration = .seconds(15)
+
+    /// The latest end of the running drill.
+    private var deadline: Moment?
+
+    private let config: ActiveConfiguration
+    private let postgres: PostgresStateCache
+    private let jobs: JobStatus
+    private let lease: LeaseStatus
+    private let leaseKeeper: LeaseKeeper
+    private let requests: RequestQueue
+    private let postgresObserver: PostgresObserver
+    private let board: StatusBoard
+    private let flightRecord: FlightRecordKeeper
+    private let dcs: any ConfigurationStore
+    private let postmaster: any PostmasterControl
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, postgres: PostgresStateCache, jobs: JobStatus, lease: LeaseStatus,
+        leaseKeeper: LeaseKeeper, requests: RequestQueue, postgresObserver: PostgresObserver, board: StatusBoard,
+        flightRecord: FlightRecordKeeper, dcs: any ConfigurationStore, postmaster: any PostmasterControl,
+        time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.postgres = postgres
+        self.jobs = jobs
+        self.lease = lease
+        self.leaseKeeper = leaseKeeper
+        self.requests = requests
+        self.postgresObserver = postgresObserver
+        self.board = board
+        self.flightRecord = flightRecord
+        self.dcs = dcs
+        self.postmaster = postmaster
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Stops PostgreSQL without a checkpoint. The leader lock is neither renewed nor released, and no member is notified, so the
+    /// replicas must detect the failure themselves. Returns nil on success, or the reason for the failure.
+    func start(isolation: isolated any Actor = #isolation) async -> String? {
+        if settings.isPaused { return "in maintenance mode nobody would take over" }
+        guard lease.isValid, postgres.status.isPrimary else { return "this member is not the primary" }
+        if let running = jobs.current { return "\(running.job.name) is under way" }
+        log.warning(
+            "failover drill: PostgreSQL is ended as in a crash, and this member is silent until another one leads")
+        flightRecord.record(.requested(.demote(.immediateWithoutKey)))
+        leaseKeeper.abandon()
+        do throws(JobFailure) { try await postmaster.stop(.immediate, by: now + .seconds(1)) } catch {
+            return "PostgreSQL could not be ended: \(error)"
+        }
+        deadline = now + settings.ttl + Self.takeoverTimeout
+        let state = await postgresObserver.query(startedAt: now)
+        postgres.record(state, queriedAt: now)
+        board.publish()
+        return nil
+    }
+
+    /// Blocks the HA loop while a drill is running. The member then recovers as it does after a crash.
+    func waitUntilFinished() async {
+        guard let deadline else { return }
+        while now < deadline, !requests.isShuttingDown {
+            board.recordCycleStart(at: now)
+            let leader = try? await dcs.readNewest(by: now + .seconds(1)).leader?.name
+            if let leader, leader != me { break }
+            await time.sleep(until: now + .milliseconds(500))
+        }
+        self.deadline = nil
+        log.warning("failover drill: this member comes back")
+    }
+}

@@ -1,0 +1,158 @@
+// Executes operators' requests from the REST API between two HA cycles.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class RequestExecutor {
+    private static let busyMessage = "another task has just begun"
+
+    private let postgres: PostgresStateCache
+    private let jobs: JobStatus
+    private let jobRunner: JobRunner
+    private let jobDispatcher: JobDispatcher
+    private let requests: RequestQueue
+    private let observations: ObservationBuilder
+    private let deletionCheck: DataDeletionCheck
+    private let drill: FailoverDrill
+    private let flightRecord: FlightRecordKeeper
+    private let wakeUp: WakeUpSignal
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        postgres: PostgresStateCache, jobs: JobStatus, jobRunner: JobRunner, jobDispatcher: JobDispatcher,
+        requests: RequestQueue, observations: ObservationBuilder, deletionCheck: DataDeletionCheck,
+        drill: FailoverDrill, flightRecord: FlightRecordKeeper, wakeUp: WakeUpSignal, time: any TimeSource, log: Logger
+    ) {
+        self.postgres = postgres
+        self.jobs = jobs
+        self.jobRunner = jobRunner
+        self.jobDispatcher = jobDispatcher
+        self.requests = requests
+        self.observations = observations
+        self.deletionCheck = deletionCheck
+        self.drill = drill
+        self.flightRecord = flightRecord
+        self.wakeUp = wakeUp
+        self.time = time
+        self.log = log
+    }
+
+    private var now: Moment { time.now }
+
+    // MARK: Called by the REST API
+
+    /// Restarts PostgreSQL and waits for the outcome.
+    func restart(_ request: RestartRequest, isolation: isolated any Actor = #isolation) async -> RestartOutcome {
+        switch await requests.submit(ifClosed: .refused(RequestQueue.closedMessage), { .restart(request, $0) }) {
+        case .refused(let reason): return .notDone(reason)
+        case .started(let pending):
+            // A restart has no time limit, but no client waits for more than a day.
+            let outcome = await pending.value(by: now + .seconds(86_400), time: time)
+            return outcome == .succeeded ? .restarted : .notDone("restart failed")
+        }
+    }
+
+    /// Returns false if a restart is already scheduled.
+    func scheduleRestart(_ request: RestartRequest, at dueTime: ScheduledTime) -> Bool {
+        requests.schedule(
+            ScheduledRestart(at: dueTime, request: request, postmasterStart: postgres.status.running?.postmasterStart))
+    }
+
+    /// Returns why a reinitialization must not delete the data, so that the operator receives the reason. The job checks again.
+    func reasonToKeepData(force: Bool, fromLeader: Bool) async -> String? {
+        switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
+        case .begin(.reinitialize(let source), _): await deletionCheck.reasonToKeepData(cloningFrom: source)
+        case .begin(.reinitializeFromLeader(let leader), _):
+            await deletionCheck.reasonToKeepData(cloningFrom: .leader(leader))
+        case .begin, .refused: nil
+        }
+    }
+
+    /// Returns nil once the job has started, or the reason for the refusal.
+    func reinitialize(force: Bool, fromLeader: Bool, isolation: isolated any Actor = #isolation) async -> String? {
+        await requests.submit(ifClosed: RequestQueue.closedMessage) {
+            .reinitialize(force: force, fromLeader: fromLeader, $0)
+        }
+    }
+
+    /// Returns nil once the failover drill has started, or the reason for the refusal.
+    func startDrill(isolation: isolated any Actor = #isolation) async -> String? {
+        await requests.submit(ifClosed: RequestQueue.closedMessage) { .drill($0) }
+    }
+
+    // MARK: Called by the HA loop
+
+    /// Executes all queued requests. It is called right after a cycle, while the cached state is fresh.
+    func handlePending(isolation: isolated any Actor = #isolation) async {
+        // An operator might request a restart as soon as the previous one has been reported as finished.
+        if !requests.isEmpty { jobRunner.collectFinishedJob() }
+        // Requests wait for a short internal job instead of being refused. The end of that job starts a cycle.
+        if isRunningShortJob, !requests.isClosed { return }
+        while let request = requests.dequeue() {
+            switch request {
+            case .restart(let restart, let caller): caller.resume(returning: startRestart(restart))
+            case .reinitialize(let force, let fromLeader, let caller):
+                caller.resume(returning: await startReinitialization(force: force, fromLeader: fromLeader))
+            case .drill(let caller):
+                caller.resume(returning: requests.isClosed ? RequestQueue.closedMessage : await drill.start())
+            }
+        }
+    }
+
+    /// Starts the scheduled restart if it is due. Otherwise returns how long the loop is allowed to sleep.
+    func handleScheduledRestart(isolation: isolated any Actor = #isolation) -> Duration? {
+        requests.runScheduledRestart(observations.current()) { request in
+            switch observations.evaluate(.restart(request)) {
+            case .begin(let job, _):
+                jobDispatcher.start(job, isolation: isolation)
+                flightRecord.record(.requested(job))
+            case .refused(let refusal): log.info("the scheduled restart is dropped: \(refusal.text)")
+            }
+        }
+    }
+
+    private var isRunningShortJob: Bool {
+        switch jobs.current?.job {
+        case .checkDivergence, .follow(_, restart: false): true
+        default: false
+        }
+    }
+
+    private func startRestart(_ request: RestartRequest, isolation: isolated any Actor = #isolation)
+        -> RequestQueue.RestartResponse
+    {
+        if requests.isClosed { return .refused(RequestQueue.closedMessage) }
+        if postgres.status == .starting { return .refused("postgres is still starting") }
+        switch observations.evaluate(.restart(request)) {
+        case .refused(let refusal):
+            if case .restartConditions(let condition) = refusal { log.info("\(condition.text)") }
+            return .refused(refusal.text)
+        case .begin(let job, _):
+            guard let outcome = jobDispatcher.start(job) else { return .refused(Self.busyMessage) }
+            flightRecord.record(.requested(job))
+            wakeUp.wake(.request)
+            return .started(outcome: outcome)
+        }
+    }
+
+    private func startReinitialization(force: Bool, fromLeader: Bool, isolation: isolated any Actor = #isolation) async
+        -> String?
+    {
+        if requests.isClosed { return RequestQueue.closedMessage }
+        switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
+        case .refused(let refusal): return refusal.text
+        case .begin(let job, let jobToCancel):
+            if jobToCancel != nil { await jobRunner.cancel() }
+            guard jobDispatcher.start(job, allowsDataDeletion: true) != nil else { return Self.busyMessage }
+            flightRecord.record(.requested(job))
+            wakeUp.wake(.request)
+            return nil
+        }
+    }
+}

@@ -1,0 +1,125 @@
+// The requests from operators and signals that the HA loop has not handled yet.
+
+import Logging
+import PatroniClusterModel
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+/// Requests are handled between cycles, because a cycle decides on the state that it observed at its start. Every new request
+/// wakes the loop.
+final class RequestQueue {
+    /// A request whose caller waits for the response. A `String` response is the reason for a refusal.
+    enum Request {
+        case restart(RestartRequest, CheckedContinuation<RestartResponse, Never>)
+        case reinitialize(force: Bool, fromLeader: Bool, CheckedContinuation<String?, Never>)
+        case drill(CheckedContinuation<String?, Never>)
+    }
+
+    enum RestartResponse: Sendable {
+        case refused(String)
+        case started(outcome: PendingAnswer<JobOutcome>)
+    }
+
+    /// The response to all requests after ``close()``.
+    static let closedMessage = "patroni is shutting down"
+
+    private var pending: [Request] = []
+    private(set) var scheduledRestart: ScheduledRestart?
+    private(set) var isReloadRequested = false
+    /// Whether the agent must exit after the current cycle.
+    private(set) var isShuttingDown = false
+    /// Whether the last cycle has ended.
+    private(set) var isClosed = false
+
+    private let wakeUp: WakeUpSignal
+    private let host: any AgentHost
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(wakeUp: WakeUpSignal, host: any AgentHost, time: any TimeSource, log: Logger) {
+        self.wakeUp = wakeUp
+        self.host = host
+        self.time = time
+        self.log = log
+    }
+
+    var isEmpty: Bool { pending.isEmpty }
+
+    /// Enqueues a request and waits for its response. If the queue is closed, returns `refusal` immediately.
+    func submit<Response: Sendable>(
+        ifClosed refusal: Response, _ request: (CheckedContinuation<Response, Never>) -> Request,
+        isolation: isolated any Actor = #isolation
+    ) async -> Response {
+        if isClosed { return refusal }
+        return await withCheckedContinuation { continuation in
+            pending.append(request(continuation))
+            wakeUp.wake(.request)
+        }
+    }
+
+    /// Removes the oldest request. The caller must resume its continuation.
+    func dequeue() -> Request? { pending.isEmpty ? nil : pending.removeFirst() }
+
+    /// Refuses all further requests.
+    func close() {
+        isClosed = true
+        host.enter(.stopping)
+    }
+
+    // MARK: Signals
+
+    func requestShutdown() {
+        isShuttingDown = true
+        // The service manager is notified before anything is stopped (HA-011).
+        host.enter(.stopping)
+        wakeUp.wake(.signal)
+    }
+
+    func requestReload() {
+        isReloadRequested = true
+        host.enter(.reloading)
+        wakeUp.wake(.signal)
+    }
+
+    /// Clears the reload request. A request that arrives during the reload causes another reload.
+    func acknowledgeReload() { isReloadRequested = false }
+
+    // MARK: The scheduled restart
+
+    /// Returns false if a restart is already scheduled.
+    func schedule(_ restart: ScheduledRestart) -> Bool {
+        guard scheduledRestart == nil else { return false }
+        scheduledRestart = restart
+        wakeUp.wake(.request)
+        return true
+    }
+
+    /// Returns false if no restart is scheduled.
+    func cancelScheduledRestart() -> Bool {
+        guard scheduledRestart.take() != nil else { return false }
+        wakeUp.wake(.request)
+        return true
+    }
+
+    /// Passes the scheduled restart to `start` if it is due, and drops it if it is obsolete (HA-158). Returns the time until a
+    /// remaining restart is due, or nil if the loop needs no timer for it.
+    func runScheduledRestart(_ observation: @autoclosure () -> Observation, start: (RestartRequest) -> Void)
+        -> Duration?
+    {
+        guard let scheduled = scheduledRestart else { return nil }
+        let observation = observation()
+        switch scheduled.due(observation) {
+        case .later:
+            // The end of a job or of maintenance mode starts a cycle.
+            if observation.settings.isPaused || observation.job != nil { return nil }
+            return max(scheduled.at.time - time.wallTime, .milliseconds(100))
+        case .alreadyRestarted: log.info("the scheduled restart is dropped: PostgreSQL was restarted meanwhile")
+        case .stale: log.warning("the scheduled restart is dropped: its time has passed")
+        case .now: start(scheduled.request)
+        }
+        scheduledRestart = nil
+        return nil
+    }
+}

@@ -1,0 +1,92 @@
+// Reports the result of an HA cycle in the log and in the flight record.
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class CycleReporter {
+    /// The reason with which the last cycle ended.
+    private(set) var lastReason: Reason?
+    private var filter = CycleLogFilter()
+    private var isQueryingPeers = false
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let flightRecord: FlightRecordKeeper
+    private let rateLimiter: CycleRateLimiter
+    private let peers: any Peers
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, flightRecord: FlightRecordKeeper,
+        rateLimiter: CycleRateLimiter, peers: any Peers, time: any TimeSource, log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.flightRecord = flightRecord
+        self.rateLimiter = rateLimiter
+        self.peers = peers
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Logs the result of a cycle in Patroni's format (HA-007).
+    func logResult(_ reason: Reason) {
+        lastReason = reason
+        let line = (settings.isPaused ? "PAUSE: " : "") + reason.text(me)
+        // At debug level, repeated lines are logged too.
+        let deduplicates = config.local.log.deduplicatesHeartbeats && log.logLevel == .info
+        guard
+            filter.admit(
+                line, isRoutine: reason.isNoAction, at: now, loopWait: settings.loopWait, deduplicates: deduplicates)
+        else { return }
+        // The lock owner is not logged while the cluster is stable (HA-345).
+        if !reason.isNoAction {
+            log.info("Lock owner: \(cluster.current?.leader?.name.text ?? "None"); I am \(me)")
+        }
+        log.log(level: reason.isWarning ? .warning : .info, "\(line)")
+    }
+
+    /// Adds a finished cycle to the flight record if it has changed something.
+    func record(
+        _ record: TurnRecord, of cycle: Turn, endedWith reason: Reason, isolation: isolated any Actor = #isolation
+    ) {
+        var record = record
+        record.took = now - record.began
+        let hasChanges = flightRecord.recordCycle(record, role: cycle.memory.role)
+        if let warning = rateLimiter.recordCycle(startedAt: record.began, hasChanges: hasChanges) {
+            log.warning("\(warning)")
+        }
+        reportElection(in: cycle, endedWith: reason)
+    }
+
+    /// While the cluster has no leader, reports why each member cannot be promoted.
+    private func reportElection(in cycle: Turn, endedWith reason: Reason, isolation: isolated any Actor = #isolation) {
+        if case .cluster(let state) = cycle.observation.store, !state.isUnlocked {
+            return flightRecord.recordElection(nil)
+        }
+        let situation = Situation(cycle.observation, cycle.memory, cycle.facts)
+        guard let report = ElectionReport(situation, end: reason) else { return flightRecord.recordElection(nil) }
+        if cycle.facts.peers != nil { return flightRecord.recordElection(report) }
+        // The rules have decided without the other members' status, but the report needs it.
+        guard !isQueryingPeers, flightRecord.beginPeerQuery(for: report) else { return }
+        isQueryingPeers = true
+        Task {
+            _ = isolation
+            let statuses = await peers.status(of: situation.others, by: now + .seconds(2))
+            isQueryingPeers = false
+            guard cluster.current?.isUnlocked == true else { return }
+            flightRecord.recordElection(ElectionReport(situation, end: reason, peers: statuses))
+        }
+    }
+}

@@ -1,0 +1,58 @@
+// Maintains the flight record, which is the log of decisions and events that `patronictl why` shows.
+
+import Logging
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class FlightRecordKeeper {
+    private(set) var flightLog = FlightLog()
+
+    private let config: ActiveConfiguration
+    private let recording: any FlightRecording
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(config: ActiveConfiguration, recording: any FlightRecording, time: any TimeSource, log: Logger) {
+        self.config = config
+        self.recording = recording
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var now: Moment { time.now }
+
+    /// Loads the entries of previous agent processes in the background. The lease of a running primary cannot wait for the disk.
+    func loadInBackground(isolation: isolated any Actor = #isolation) {
+        Task {
+            _ = isolation
+            let earlier = await recording.earlier()
+            flightLog.recall(earlier)
+        }
+    }
+
+    func record(_ event: FlightEntry.Event) {
+        recording.write(flightLog.note(FlightEntry(at: time.wallTime, member: me, event: event)))
+    }
+
+    /// Records a cycle if it has changed something, and returns whether it has.
+    func recordCycle(_ cycle: TurnRecord, role: MemberRole) -> Bool {
+        guard let entry = flightLog.note(cycle, role: role) else { return false }
+        recording.write(entry)
+        return true
+    }
+
+    /// Logs and records why no member can be promoted, unless the report is unchanged. Nil clears the current report.
+    func recordElection(_ report: ElectionReport?) {
+        guard let changed = flightLog.news(report) else { return }
+        log.info("\(changed.text)")
+        record(.nobodyLeads(changed))
+    }
+
+    /// Returns true, and records the attempt, if the other members should be queried to complete `report`.
+    func beginPeerQuery(for report: ElectionReport) -> Bool { flightLog.needsAnswers(report, at: now) }
+}

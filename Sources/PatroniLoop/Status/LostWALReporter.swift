@@ -1,0 +1,74 @@
+// Reports transactions that were committed only on this member and have been discarded.
+
+import PatroniClusterModel
+import PatroniDiagnostics
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class LostWALReporter {
+    private var isChecking = false
+
+    private let config: ActiveConfiguration
+    private let board: StatusBoard
+    private let flightRecord: FlightRecordKeeper
+    private let lostWAL: any LostWALKeeping
+    private let notifier: any Notifier
+    private let time: any TimeSource
+
+    init(
+        config: ActiveConfiguration, board: StatusBoard, flightRecord: FlightRecordKeeper, lostWAL: any LostWALKeeping,
+        notifier: any Notifier, time: any TimeSource
+    ) {
+        self.config = config
+        self.board = board
+        self.flightRecord = flightRecord
+        self.lostWAL = lostWAL
+        self.notifier = notifier
+        self.time = time
+    }
+
+    private var me: MemberName { config.name }
+    private var now: Moment { time.now }
+
+    /// Loads the loss that a previous agent process has found. The REST API reports it, but no notification is sent.
+    func loadInBackground(isolation: isolated any Actor = #isolation) {
+        Task {
+            _ = isolation
+            let loss = await lostWAL.losses(by: now + .seconds(10)).first
+            if board.lostWAL == nil { board.recordLostWAL(loss) }
+        }
+    }
+
+    /// Checks for a new loss in the background, if `job` might have discarded WAL or established that none was lost.
+    func check(after job: Job, duration: Duration, isolation: isolated any Actor = #isolation) {
+        switch job {
+        case .rewind, .reinitialize, .reinitializeFromLeader, .checkDivergence, .start: break
+        default: return
+        }
+        guard !isChecking else { return }
+        isChecking = true
+        let jobStart = time.wallTime + (.zero - duration - .seconds(1))
+        Task {
+            _ = isolation
+            let loss = await lostWAL.losses(by: now + .seconds(10)).first
+            isChecking = false
+            if let loss, loss != board.lostWAL { report(loss, jobStart: jobStart) }
+        }
+    }
+
+    private func report(_ loss: LostTail, jobStart: WallTime) {
+        // A known loss changes when its table names are resolved, which is not reported again.
+        let isNew = loss.at >= jobStart && board.lostWAL?.isSame(as: loss) != true
+        board.recordLostWAL(loss)
+        board.publish()
+        guard isNew else { return }
+        flightRecord.record(.lost(loss.sentence))
+        if loss.loss?.isNothing == true { return }
+        // This member sends the notification itself, because the leader cannot detect the loss.
+        var notice = Notice(.transactionsLost, me, loss.sentence)
+        notice.why = loss.lines
+        notifier.tell(notice)
+    }
+}

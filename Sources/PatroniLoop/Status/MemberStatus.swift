@@ -1,0 +1,88 @@
+// Derives the state and the role that this member reports in its member key and through the REST API.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPorts
+
+final class MemberStatus {
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let jobs: JobStatus
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        jobs: JobStatus
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.jobs = jobs
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+
+    var state: MemberState {
+        switch jobs.current?.job {
+        case .bootstrap: bootstrapState
+        case .clone, .reinitialize, .reinitializeFromLeader, .bootstrapStandbyLeader: .creatingReplica
+        case .upgrade where cluster.current?.upgrade?.step == .prepare: serverState
+        case .restart, .copySlots, .upgrade: .restarting
+        case .demote: .stopping
+        case .start: .starting
+        case nil, .promote, .checkDivergence, .rewind, .follow: serverState
+        }
+    }
+
+    var role: MemberRole {
+        if jobs.isPromoting, jobs.current?.isPastReturn == true { return .promoted }
+        if case .empty = postgres.latest.directory, postgres.status == .stopped { return .uninitialized }
+        return memory.role
+    }
+
+    /// The server's status with the timeline that this member has in common with the cluster.
+    var serverStatus: ServerStatus { postgres.status.told(sharing: sharedTimeline) }
+
+    /// The last common timeline, if this member and the cluster have each begun a different timeline with the same number.
+    var sharedTimeline: Timeline? {
+        if cluster.current?.leader?.name == me { return nil }
+        return memory.current.twin(of: cluster.current, me: me, ownBeginning: postgres.latest.beginning)?.timeline
+    }
+
+    /// The member key is refreshed during long jobs, but the WAL positions of a server that is being stopped or cloned are
+    /// meaningless (HA-400, DCS-022).
+    var hasValidPositions: Bool {
+        switch jobs.current?.job {
+        case nil, .promote, .follow, .checkDivergence: true
+        default: false
+        }
+    }
+
+    private var isCustomBootstrap: Bool { config.local.bootstrap?.isCustom == true }
+
+    /// A custom bootstrap method, such as a restore from a backup, has states of its own (HA-059, HA-061).
+    private var bootstrapState: MemberState {
+        guard isCustomBootstrap else { return .initializing }
+        return postgres.status == .stopped ? .runningCustomBootstrap : .startingAfterCustomBootstrap
+    }
+
+    private var serverState: MemberState {
+        switch postgres.status {
+        case .running, .unresponsive: return .running
+        case .starting: return .starting
+        case .stopped:
+            // A failed bootstrap has its own states (HA-048).
+            if case .failed = memory.current.bootstrap {
+                return isCustomBootstrap ? .customBootstrapFailed : .initdbFailed
+            }
+            // In maintenance mode an operator might have stopped the server deliberately, which must not raise an alert.
+            if settings.isPaused { return .stopped }
+            if memory.current.startFailure != nil { return .startFailed }
+            return memory.current.crashedAt == nil ? .stopped : .crashed
+        }
+    }
+}

@@ -1,0 +1,100 @@
+// Publishes the snapshot from which the REST API serves health checks, so that they never wait for the HA loop.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class StatusBoard {
+    private var counts = StatusSnapshot.SealingCounts()
+    /// The most recent WAL that this member had to discard.
+    private(set) var lostWAL: LostTail?
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let lease: LeaseStatus
+    private let requests: RequestQueue
+    private let memberStatus: MemberStatus
+    private let rateLimiter: CycleRateLimiter
+    private let failsafe: FailsafeMembership
+    private let heartbeatFailures: HeartbeatFailures
+    private let duplicates: MemberKeyGuard
+    private let citusCoordinator: CitusCoordinator
+    private let statusHolder: StatusHolder
+    private let leaseGuard: any LeaseGuard
+    private let host: any AgentHost
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, lease: LeaseStatus,
+        requests: RequestQueue, memberStatus: MemberStatus, rateLimiter: CycleRateLimiter, failsafe: FailsafeMembership,
+        heartbeatFailures: HeartbeatFailures, duplicates: MemberKeyGuard, citusCoordinator: CitusCoordinator,
+        statusHolder: StatusHolder, leaseGuard: any LeaseGuard, host: any AgentHost
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.lease = lease
+        self.requests = requests
+        self.memberStatus = memberStatus
+        self.rateLimiter = rateLimiter
+        self.failsafe = failsafe
+        self.heartbeatFailures = heartbeatFailures
+        self.duplicates = duplicates
+        self.citusCoordinator = citusCoordinator
+        self.statusHolder = statusHolder
+        self.leaseGuard = leaseGuard
+        self.host = host
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+
+    /// Replaces the snapshot. Components call this method after every change that a health check must reflect immediately.
+    func publish() { statusHolder.publish(snapshot) }
+
+    /// Records that the loop is alive, even if the cycle that begins at `start` has to wait for the DCS.
+    func recordCycleStart(at start: Moment) {
+        rateLimiter.recordCycleStart(at: start)
+        statusHolder.expectTurn(by: start + settings.loopWait)
+    }
+
+    func countTakeover() { counts.takeovers += 1 }
+    func countSuspension() { counts.holds += 1 }
+    func recordLostWAL(_ loss: LostTail?) { lostWAL = loss }
+
+    private var snapshot: StatusSnapshot {
+        let server = postgres.latest
+        let control: ControlData? = if case .holds(let control) = server.directory { control } else { nil }
+        var snapshot = StatusSnapshot(
+            name: me, scope: config.local.scope, version: PatroniVersion.text, state: memberStatus.state,
+            role: memberStatus.role, server: memberStatus.serverStatus, serverSeen: postgres.observedAt,
+            sharedTimeline: memberStatus.sharedTimeline, systemIdentifier: control?.systemIdentifier,
+            pendingRestartReason: server.pendingRestart.isEmpty ? nil : server.pendingRestart,
+            scheduledRestart: requests.scheduledRestart, cluster: cluster.current, settings: settings,
+            dcsLastSeen: cluster.lastReadAt?.secondsSince1970 ?? 0, failsafeMembers: failsafe.published,
+            failsafeUntil: [lease.current.agreedUntil, lease.current.promise?.until].compactMap { $0 }.max(),
+            tags: Tags(config.local.tags.published), leaderUntil: lease.expiry,
+            nextTurn: rateLimiter.lastCycleStart + settings.loopWait, hasWatchdogFailed: leaseGuard.defect != nil)
+        snapshot.program = .own
+        snapshot.conditions = server.conditions
+        snapshot.slotProblems = server.slotProblems
+        snapshot.sealing = counts
+        // The leader's own member key in the cached cluster state is up to two cycles old.
+        if let names = heartbeatFailures.reportedMembers,
+            let own = cluster.current?.members.firstIndex(where: { $0.name == me })
+        {
+            snapshot.cluster?.members[own].sealing?.unanswered = names
+        }
+        snapshot.neighbours = citusCoordinator.workerMembers
+        snapshot.failsafeLeader = lease.current.promise?.leader
+        snapshot.duplicateWarning = duplicates.warning
+        snapshot.loss = lostWAL
+        snapshot.lastCluster = cluster.lastWithLeader
+        let backlog = host.logBacklog
+        (snapshot.logQueueSize, snapshot.logRecordsLost) = (backlog.waiting, backlog.lost)
+        return snapshot
+    }
+}

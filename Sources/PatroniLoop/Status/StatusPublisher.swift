@@ -1,0 +1,218 @@
+// Writes this member's state to the DCS: the member key and, on the leader, `status`, `failsafe` and `history` (HA-022, HA-036).
+
+import Logging
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+
+final class StatusPublisher {
+    /// The slots that this leader retains for absent members.
+    private var retainedSlots = RetainedSlots()
+
+    private let config: ActiveConfiguration
+    private let cluster: ClusterCache
+    private let postgres: PostgresStateCache
+    private let memory: DecisionMemory
+    private let lease: LeaseStatus
+    private let leaseFile: LeaseFile
+    private let requests: RequestQueue
+    private let memberStatus: MemberStatus
+    private let board: StatusBoard
+    private let duplicates: MemberKeyGuard
+    private let failsafe: FailsafeMembership
+    private let seals: SealKeeper
+    private let heartbeatFailures: HeartbeatFailures
+    private let syncOptOut: SyncStandbyOptOut
+    private let citusWorker: CitusWorker
+    private let dcs: any ConfigurationStore
+    private let monitor: any ServerMonitoring
+    private let leaseGuard: any LeaseGuard
+    private let time: any TimeSource
+    private let log: Logger
+
+    init(
+        config: ActiveConfiguration, cluster: ClusterCache, postgres: PostgresStateCache, memory: DecisionMemory,
+        lease: LeaseStatus, leaseFile: LeaseFile, requests: RequestQueue, memberStatus: MemberStatus,
+        board: StatusBoard,
+        duplicates: MemberKeyGuard, failsafe: FailsafeMembership, seals: SealKeeper,
+        heartbeatFailures: HeartbeatFailures, syncOptOut: SyncStandbyOptOut, citusWorker: CitusWorker,
+        dcs: any ConfigurationStore, monitor: any ServerMonitoring, leaseGuard: any LeaseGuard, time: any TimeSource,
+        log: Logger
+    ) {
+        self.config = config
+        self.cluster = cluster
+        self.postgres = postgres
+        self.memory = memory
+        self.lease = lease
+        self.leaseFile = leaseFile
+        self.requests = requests
+        self.memberStatus = memberStatus
+        self.board = board
+        self.duplicates = duplicates
+        self.failsafe = failsafe
+        self.seals = seals
+        self.heartbeatFailures = heartbeatFailures
+        self.syncOptOut = syncOptOut
+        self.citusWorker = citusWorker
+        self.dcs = dcs
+        self.monitor = monitor
+        self.leaseGuard = leaseGuard
+        self.time = time
+        self.log = log
+    }
+
+    private var me: MemberName { config.name }
+    private var settings: ClusterSettings { config.settings }
+    private var now: Moment { time.now }
+
+    /// Publishes the result of a cycle. The member key is written concurrently with the leader's keys.
+    func publish(isolation: isolated any Actor = #isolation) async {
+        let member = member
+        // The short deadline leaves a primary time to stop before its lease expires.
+        let deadline = min(now + min(settings.retryTimeout, .seconds(3)), lease.dcsDeadline())
+        let writeMemberKey = bindToActor {
+            _ = isolation
+            return await self.duplicates.write(member, by: deadline)
+        }
+        async let memberOutcome = writeMemberKey()
+        if lease.isValid, let status = makeLeaderStatus() {
+            if case .unknown(let failure) = await dcs.writeStatus(status, by: deadline) {
+                log.warning("the leader's position could not be written: \(failure)")
+            }
+            await publishFailsafeKey(by: deadline)
+        }
+        if case .unknown(let failure) = await memberOutcome {
+            log.warning("this member's key could not be written: \(failure)")
+        } else {
+            citusWorker.memberWasPublished(member)
+        }
+    }
+
+    // MARK: The member key
+
+    /// The content of the member key (DCS-012 to DCS-029).
+    var member: Member {
+        let (server, local) = (postgres.latest, config.local)
+        var member = Member(name: me)
+        let address = server.connectAddress ?? local.postgres.connectAddress
+        member.connectionURL = "postgres://\(address)/\(local.postgres.database)"
+        member.apiURL = local.restAPI.apiURL
+        member.proxyURL = local.postgres.proxyAddress.map { "postgres://\($0)/\(local.postgres.database)" }
+        member.state = memberStatus.state
+        member.role = memberStatus.role
+        member.version = PatroniVersion.text
+        member.awaitsCheckpoint = server.awaitsCheckpoint && memberStatus.role == .primary
+        member.tags = syncOptOut.isRequested ? local.tags.withoutSynchronous : local.tags
+        member.isPaused = settings.isPaused
+        member.guards = leaseGuard.summary
+        member.sealing = seals.publishedState
+        member.upgradeProtocol = MajorUpgrade.protocolVersion
+        if lease.isValid { member.sealing?.unanswered = heartbeatFailures.reportedMembers }
+        member.pendingRestart = !server.pendingRestart.isEmpty
+        member.pendingRestartReason = server.pendingRestart.isEmpty ? nil : server.pendingRestart
+        member.scheduledRestart = requests.scheduledRestart?.publishedJSON
+        if let running = memberStatus.serverStatus.running, memberStatus.hasValidPositions {
+            member.position = running.position
+            member.timeline = running.timeline
+            if let standby = running.standby {
+                member.replayedPosition = standby.replayed
+                member.receivedPosition = standby.received
+                member.replicationState = standby.replicationState
+            }
+        }
+        return member
+    }
+
+    /// Publishes the tag `nosync` and waits briefly until the leader has chosen another synchronous standby. The tag remains until
+    /// ``endSyncOptOut()`` is called.
+    func beginSyncOptOut() async {
+        await syncOptOut.request { deadline in await duplicates.write(member, by: deadline) }
+    }
+
+    func endSyncOptOut() { syncOptOut.withdraw() }
+
+    // MARK: The leader's keys
+
+    /// Returns the content of the key `status`, or nil if this member has no WAL position to report. Retained slots that have
+    /// expired are dropped (HA-288, HA-389).
+    func makeLeaderStatus() -> ClusterStatus? {
+        guard let position = leaderLSN else { return nil }
+        guard settings.useSlots, let state = cluster.current else { return ClusterStatus(position: position) }
+        let slots = slotPositions(ownLSN: position)
+        let retained = retainedSlots.update(
+            existing: slots.keys, cluster: state, me: me, ttl: settings.memberSlotsTTL, at: now)
+        for name in retained.expired {
+            log.info("the slot \(name) is not retained any more, its member has been away too long")
+        }
+        return ClusterStatus(position: position, slots: slots, retainedSlots: retained.kept)
+    }
+
+    /// Returns the positions of this server's slots. `ownLSN` is added under this member's slot name, for the members that keep
+    /// a slot for it.
+    func slotPositions(ownLSN: LSN?) -> [String: LSN] {
+        var slots = postgres.latest.slots
+        slots[me.slotName] = ownLSN
+        return slots
+    }
+
+    /// Continues to retain the slots that the previous leader has retained.
+    func inheritRetainedSlots() {
+        retainedSlots = RetainedSlots(inherited: cluster.current?.status.retainedSlots ?? [], at: now)
+    }
+
+    /// Writes the key `history` from the server's timeline history file.
+    func publishHistory() async {
+        let stored = cluster.current?.history
+        guard let timeline = postgres.status.running?.timeline,
+            var history = await monitor.history(of: timeline, by: now + Timeouts.query)
+        else { return }
+        history.merge(stored, leader: me, beganNewestTimeline: memory.current.ownTimeline == .begun(timeline))
+        history.reach(timeline)
+        history.keepNewest(settings.maximumHistoryRows)
+        _ = await dcs.writeHistory(history, over: stored, by: lease.dcsDeadline())
+    }
+
+    /// The WAL position from which the other members compute their lag. A standby leader reports none until its leader race is
+    /// over, so that it does not overwrite another leader's position.
+    private var leaderLSN: LSN? {
+        postgres.primaryLSN
+            ?? (memory.role == .standbyLeader && lease.current.race == nil ? postgres.status.running?.position : nil)
+    }
+
+    /// Publishes the members that must accept this leader in failsafe mode. Other members are not allowed to take over (HA-212).
+    private func publishFailsafeKey(by deadline: Moment) async {
+        guard let members = failsafe.beginUpdate() else { return }
+        // The lease file is written first, because the next agent process must also query every member that the key might list.
+        guard await leaseFile.save() else {
+            return log.warning("the failsafe key has to wait: the data directory can't be written to")
+        }
+        let outcome = await dcs.writeFailsafe(members, by: deadline)
+        failsafe.finishUpdate(members, outcome)
+        switch outcome {
+        case .written: board.publish()
+        case .unknown(let failure): log.warning("the failsafe key could not be written: \(failure)")
+        case .conflict: break
+        }
+    }
+}
+
+extension TimelineHistory {
+    /// Copies the times and leader names from the history in the DCS. The newest row names `leader` if it has no name yet or if
+    /// that leader began its timeline (HA-324 to HA-326).
+    mutating func merge(_ stored: TimelineHistory?, leader: MemberName, beganNewestTimeline: Bool) {
+        for index in rows.indices.dropLast(beganNewestTimeline ? 1 : 0) {
+            if let known = stored?.rows.first(where: {
+                $0.timeline == rows[index].timeline && $0.switchpoint == rows[index].switchpoint
+            }) {
+                rows[index].time = known.time ?? rows[index].time
+                rows[index].newLeader = known.newLeader ?? rows[index].newLeader
+            }
+        }
+        if let last = rows.indices.last, beganNewestTimeline || rows[last].newLeader == nil {
+            rows[last].newLeader = leader
+        }
+    }
+}

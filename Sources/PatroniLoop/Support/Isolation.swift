@@ -1,0 +1,13 @@
+// How the components of the HA loop stay on one actor.
+//
+// The components are not Sendable, so the compiler confines them to the actor that created them, and a call from one component to
+// another never suspends by itself. A method that starts a task, directly or indirectly, takes that actor as its `isolation`
+// parameter. The task captures the parameter (`_ = isolation`) and therefore runs on the same actor.
+
+/// Returns a Sendable closure that runs `work` on the actor whose `isolation` parameter `work` captures. Use it to pass a
+/// component's method to `async let` or to a port.
+func bindToActor<Value: Sendable>(
+    @_inheritActorContext _ work: @escaping @Sendable @isolated(any) () async -> Value
+) -> @Sendable () async -> Value {
+    work
+}

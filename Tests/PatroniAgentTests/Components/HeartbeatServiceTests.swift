@@ -1,0 +1,65 @@
+// `HeartbeatService` without an agent: promises on a standby, and the suspension of an isolated leader.
+
+import PatroniClusterModel
+import PatroniConfiguration
+import PatroniHA
+import PatroniPlatform
+import PatroniPorts
+import PatroniSupport
+import TestSupport
+import Testing
+
+@testable import PatroniLoop
+
+@MainActor @Suite(.fewAtATime) struct HeartbeatServiceTests {
+    @Test func `a standby makes promises only to the holder of the leader lock, and detects its failure`() async throws
+    {
+        let rig = try await Rig()
+        let node = try await rig.node("beta", dcs: #", "synchronous_mode": true"#)
+        let loop = node.components()
+        let heartbeats = loop.leadership.heartbeats
+        #expect(
+            heartbeats.handleHeartbeat(from: "alpha", version: nil) == .failed("the member has not read the DCS yet"))
+        var cluster = try await rig.cluster()
+        cluster.leader = Leader(name: "alpha")
+        cluster.members = [Member(name: "alpha"), Member(name: "beta")]
+        loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
+        #expect(heartbeats.handleHeartbeat(from: "gamma", version: nil) == .refused)
+        #expect(heartbeats.handleHeartbeat(from: "beta", version: nil) == .refused)
+        #expect(heartbeats.responsiveLeader == nil)
+
+        let promise = loop.state.config.settings.heartbeatPromise
+        #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil) == .promised(promise))
+        #expect(heartbeats.responsiveLeader == "alpha")
+        try await rig.eventually("the heartbeats are overdue") { heartbeats.responsiveLeader == nil }
+        loop.state.requests.close()
+        await node.store.close()
+    }
+
+    @Test func `a leader without its standby and the DCS is suspended until the DCS responds again`() async throws {
+        let rig = try await Rig()
+        let node = try await rig.node("alpha", dcs: #", "synchronous_mode": true, "ttl": 300"#)
+        let loop = node.components()
+        await node.server.place(.primary, control: .inProduction)
+        for _ in 1...3 { _ = await loop.cycle.haCycle.run() }
+        #expect(loop.state.lease.isValid)
+        var cluster = try #require(loop.state.cluster.current)
+        var standby = Member(name: "beta")
+        standby.sealing = SealingNotice(missed: nil, sealed: nil)
+        cluster.members = [loop.status.publisher.member, standby]
+        loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
+        let sync = SyncState(leader: "alpha", standbys: ["beta"])
+        #expect(await loop.leadership.syncReplication.writeSyncKey(sync, ifVersion: cluster.sync.version).isWritten)
+        loop.leadership.heartbeats.startIfNeeded()
+        try await rig.eventually("a heartbeat has carried /sync") { loop.state.takeoverLists.allowances.isExposed }
+
+        node.store.line = .silent
+        try await rig.eventually("PostgreSQL is suspended") { loop.leadership.suspension.isInEffect }
+        #expect(loop.state.lease.isValid)
+        node.store.line = .healthy
+        try await rig.eventually("PostgreSQL is resumed") { !loop.leadership.suspension.isActive }
+        loop.leadership.leaseKeeper.abandon()
+        await node.store.close()
+    }
+
+}
