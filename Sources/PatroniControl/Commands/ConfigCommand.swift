@@ -22,11 +22,11 @@ struct ExplainCommand: ControlCommand {
     var key: String
     @Argument var clusterName: String?
     @Option(
-        name: [.customShort("m"), .customLong("member")],
+        name: [.customLong("member"), .customShort("m")],
         help: "Ask this member; default: the leader, and then whether the others have the same")
     var member: String?
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -14,11 +14,11 @@ struct ListCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterNames: [String] = []
     @OptionGroup var group: GroupOption
-    @Flag(name: [.customShort("e"), .customLong("extended")], help: "Show some extra information")
+    @Flag(name: [.customLong("extended"), .customShort("e")], help: "Show some extra information")
     var extended = false
     @Flag(name: [.customShort("t"), .customLong("timestamp")], help: "Print timestamp")
     var printsTime = false
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
     @OptionGroup var watch: WatchOptions
 

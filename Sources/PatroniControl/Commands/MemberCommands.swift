@@ -29,7 +29,7 @@ struct ReloadCommand: ControlCommand {
     @Argument var clusterName: String
     @Argument var memberNames: [String] = []
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("r"), .customLong("role")], help: "Reload only members with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Reload only members with this role")
     var role = RoleChoice.any
     @OptionGroup var force: ForceOption
 
@@ -62,7 +62,7 @@ struct FlushCommand: ControlCommand {
     @OptionGroup var group: GroupOption
     @Argument(help: "Members, and at the end what to flush: restart or switchover")
     var words: [String]
-    @Option(name: [.customShort("r"), .customLong("role")], help: "Flush only members with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Flush only members with this role")
     var role = RoleChoice.any
     @OptionGroup var force: ForceOption
 

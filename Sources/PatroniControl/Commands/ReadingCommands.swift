@@ -14,7 +14,7 @@ struct HistoryCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -38,9 +38,9 @@ struct DSNCommand: ControlCommand {
         commandName: "dsn", abstract: "Generate a dsn for the provided member, defaults to a dsn of the leader")
 
     @ParentCommand var patronictl: Patronictl
-    @Option(name: [.customShort("r"), .customLong("role")], help: "Give a dsn of any member with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Give a dsn of any member with this role")
     var role: RoleChoice?
-    @Option(name: [.customShort("m"), .customLong("member")], help: "Generate a dsn for this member")
+    @Option(name: [.customLong("member"), .customShort("m")], help: "Generate a dsn for this member")
     var member: String?
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption

@@ -10,7 +10,7 @@ struct RemoveCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -13,7 +13,7 @@ struct RestartCommand: ControlCommand {
     @Argument var clusterName: String
     @Argument var memberNames: [String] = []
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("r"), .customLong("role")], help: "Restart only members with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Restart only members with this role")
     var role = RoleChoice.any
     @Flag(name: .customLong("any"), help: "Restart a single member only")
     var onlyOne = false

@@ -16,7 +16,7 @@ struct WhyCommand: ControlCommand {
     @Argument var clusterName: String?
     @Argument var memberName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {

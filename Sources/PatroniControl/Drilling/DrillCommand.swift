@@ -42,7 +42,7 @@ struct DrillCommand: ControlCommand {
     var dbname: String?
     @Flag(name: .customLong("password"), help: "Force password prompt")
     var password = false
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Format of the report; pretty is Markdown")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Format of the report; pretty is Markdown")
     var format = OutputFormat.pretty
     @Option(name: .customLong("report"), help: "Write the report to this file, too")
     var report: String?

@@ -13,7 +13,7 @@ struct EditConfigCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Flag(name: [.customShort("q"), .customLong("quiet")], help: "Do not show changes")
+    @Flag(name: [.customLong("quiet"), .customShort("q")], help: "Do not show changes")
     var quiet = false
     @Option(
         name: [.customShort("s"), .customLong("set")], parsing: .unconditionalSingleValue,

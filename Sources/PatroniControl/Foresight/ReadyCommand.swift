@@ -45,7 +45,7 @@ struct ReadyCommand: ControlCommand {
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
     @OptionGroup var allowed: AllowanceOptions
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     /// An unreadable store says nothing about the cluster's health, so the answer is "unknown".

@@ -15,7 +15,7 @@ struct WhatIfCommand: ControlCommand {
     @Argument(help: "The event, with the cluster's name in front of it if need be: alpha dies")
     var event: [String]
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     mutating func validate() throws {

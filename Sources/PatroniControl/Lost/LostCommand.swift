@@ -24,7 +24,7 @@ struct LostListCommand: ControlCommand {
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {
@@ -42,12 +42,12 @@ struct LostShowCommand: ControlCommand {
 
     @ParentCommand var patronictl: Patronictl
     @Argument var clusterName: String?
-    @Option(name: [.customShort("m"), .customLong("member")], help: "Only what this member had")
+    @Option(name: [.customLong("member"), .customShort("m")], help: "Only what this member had")
     var member: String?
     @Option(name: .customLong("timeline"), help: "Only the transactions that were lost when this timeline ended")
     var timeline: UInt32?
     @OptionGroup var group: GroupOption
-    @Option(name: [.customShort("f"), .customLong("format")], help: "Output format")
+    @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -24,9 +24,9 @@ struct QueryCommand: ControlCommand {
     @Option(name: [.customLong("username"), .customShort("U")], help: "Database user name")
     var username: String?
     @OptionGroup var watch: WatchOptions
-    @Option(name: [.customShort("r"), .customLong("role")], help: "Query any member with this role")
+    @Option(name: [.customLong("role"), .customShort("r")], help: "Query any member with this role")
     var role: RoleChoice?
-    @Option(name: [.customShort("m"), .customLong("member")], help: "Query a specific member")
+    @Option(name: [.customLong("member"), .customShort("m")], help: "Query a specific member")
     var member: String?
     @Option(name: .customLong("delimiter"), help: "The column delimiter")
     var delimiter = "\t"

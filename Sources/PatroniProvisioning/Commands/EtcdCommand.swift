@@ -70,7 +70,7 @@ struct EtcdRestoreCommand: MachineCommand {
         help: "Continue even if no primary is running and some agents do not respond. This can lose commits.")
     var force = false
 
-    @Flag(name: [.customShort("y"), .customLong("yes")], help: "Do not prompt for confirmation.")
+    @Flag(name: [.customLong("yes"), .customShort("y")], help: "Do not prompt for confirmation.")
     var yes = false
 
     func carryOut() async throws(MachineFailure) {

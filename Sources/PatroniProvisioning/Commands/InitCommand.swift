@@ -56,7 +56,7 @@ struct InitCommand: MachineCommand {
         help: "Use this ZooKeeper: HOST:PORT,… Further settings come from PATRONI_ZOOKEEPER_*.")
     var zookeeper: String?
 
-    @Flag(name: [.customShort("y"), .customLong("yes")], help: "Don't ask.")
+    @Flag(name: [.customLong("yes"), .customShort("y")], help: "Don't ask.")
     var yes = false
 
     func validate() throws {

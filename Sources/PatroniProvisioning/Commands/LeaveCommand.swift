@@ -17,7 +17,7 @@ struct LeaveCommand: MachineCommand {
         help: "Don't ask or tell the cluster: for its last machine, and for one that was removed already.")
     var force = false
 
-    @Flag(name: [.customShort("y"), .customLong("yes")], help: "Don't ask the operator.")
+    @Flag(name: [.customLong("yes"), .customShort("y")], help: "Don't ask the operator.")
     var yes = false
 
     func carryOut() async throws(MachineFailure) {
@@ -58,7 +58,7 @@ struct RemoveCommand: MachineCommand {
     var acceptDataLoss = false
 
     @Flag(
-        name: [.customShort("y"), .customLong("yes")],
+        name: [.customLong("yes"), .customShort("y")],
         help: "Do not prompt for confirmation. This does not imply --accept-data-loss.")
     var yes = false
 
