@@ -151,10 +151,10 @@ extension APIHandler {
         if !body.isEmpty { log.debug("received reinitialize request: \(body.text(.spaced))") }
         let force = body["force"].flatMap(Tags.truth) ?? false
         let fromLeader = body["from_leader"].flatMap(Tags.truth) ?? false
-        guard let reason = await backend.reinitialize(force: force, fromLeader: fromLeader) else {
+        guard let refusal = await backend.reinitialize(force: force, fromLeader: fromLeader) else {
             return .text(200, "reinitialize started")
         }
-        return .text(503, reason)
+        return .text(503, refusal.message, headers: [(ReinitRefusal.headerName, refusal.headerValue)])
     }
 
     func examineUpgrade(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {

@@ -21,6 +21,8 @@ package enum LegacyPhrases {
         return name.contains("start") ? .start : .other
     }
 
+    package static func isJobInProgress(_ refusal: String) -> Bool { refusal.hasSuffix(" already in progress") }
+
     static func stepKind(from text: String) -> Story.Line.Kind {
         text.hasPrefix("an operator asked") ? .operatorRequest : .other
     }

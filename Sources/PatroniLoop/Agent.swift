@@ -118,7 +118,7 @@ package actor Agent {
     }
 
     /// Returns nil once the reinitialization has started, or the reason for the refusal.
-    package func reinitialize(force: Bool, fromLeader: Bool) async -> String? {
+    package func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal? {
         await loop.control.requestExecutor.reinitialize(force: force, fromLeader: fromLeader)
     }
 

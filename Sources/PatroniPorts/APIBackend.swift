@@ -51,7 +51,7 @@ package protocol APIBackend: Sendable {
     /// False: there was none.
     func deleteScheduledRestart() async -> Bool
     /// Nil when it has been started, otherwise the reason why not, in the client's words (API-176).
-    func reinitialize(force: Bool, fromLeader: Bool) async -> String?
+    func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal?
 
     /// Can this member go to a new major version of PostgreSQL? Changes nothing, and takes some seconds.
     func examine(_ question: UpgradeQuestion) async -> UpgradeReport

@@ -25,7 +25,7 @@ final class NotingBackend: APIBackend {
         var peers: [PeerStatus] = []
         var restart = RestartOutcome.restarted
         var scheduled = true
-        var reinitializeRefusal: String?
+        var reinitializeRefusal: ReinitRefusal?
         var flight = FlightLog()
         /// What PostgreSQL says; nil: the same as the loop saw.
         var server: ServerStatus?
@@ -139,7 +139,7 @@ final class NotingBackend: APIBackend {
 
     func deleteScheduledRestart() async -> Bool { notes.withLock { $0.scheduled } }
 
-    func reinitialize(force: Bool, fromLeader: Bool) async -> String? {
+    func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal? {
         note("reinitialize force=\(force) fromLeader=\(fromLeader)")
         return notes.withLock { $0.reinitializeRefusal }
     }

@@ -249,11 +249,26 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        ReinitRefusal("restart already in progress", isJobInProgress: true), ReinitRefusal("Cluster has no leader"),
+    ])
+    func `the cause of a refused reinitialization is read with and without its header`(_ refusal: ReinitRefusal)
+        async throws
+    {
+        try await withAPI { rig in
+            rig.backend.change { $0.reinitializeRefusal = refusal }
+            let answer = try await rig.send(.post, "/reinitialize")
+            let header = answer.header("X-Patroni-Refusal")
+            #expect(ReinitRefusal(body: "reworded", headerValue: header).isJobInProgress == refusal.isJobInProgress)
+            #expect(ReinitRefusal(body: answer.text, headerValue: nil) == refusal)
+        }
+    }
+
     @Test func `reinitialize, reload, sigterm and mpp`() async throws {
         try await withAPI { rig in
             let started = try await rig.ask(.post, "/reinitialize", #"{"force": "on", "from_leader": true}"#)
             #expect(started == Answer(status: 200, body: "reinitialize started"))
-            rig.backend.change { $0.reinitializeRefusal = "I am the leader, can not reinitialize" }
+            rig.backend.change { $0.reinitializeRefusal = ReinitRefusal("I am the leader, can not reinitialize") }
             let refused = try await rig.ask(.post, "/reinitialize")
             #expect(refused == Answer(status: 503, body: "I am the leader, can not reinitialize"))
             let malformed = try await rig.ask(.post, "/reinitialize", "{{")

@@ -194,7 +194,7 @@ import Testing
         #expect(await alpha.server.kind == .stopped)
         #expect(alpha.callbacks.heard.last == "on_stop primary")
         #expect(await alpha.agent.restart(RestartRequest()) == .notDone(RequestQueue.closedMessage))
-        #expect(await alpha.agent.reinitialize(force: true, fromLeader: false) == RequestQueue.closedMessage)
+        #expect(await alpha.agent.reinitialize(force: true, fromLeader: false)?.message == RequestQueue.closedMessage)
     }
 
     @Test func `a replica that nobody knows is left running, the agent ends (HA-031)`() async throws {
@@ -250,7 +250,7 @@ import Testing
                     == .notDone("restart conditions are not satisfied"))
             #expect(
                 await alpha.agent.reinitialize(force: false, fromLeader: false)
-                    == "I am the leader, can not reinitialize")
+                    == ReinitRefusal("I am the leader, can not reinitialize"))
             try await rig.settled(alpha, beta)
             #expect(await beta.agent.reinitialize(force: false, fromLeader: false) == nil)
             try await rig.eventually("beta was copied anew") {

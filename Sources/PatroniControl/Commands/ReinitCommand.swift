@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniHTTP
 import PatroniPlatform
+import PatroniPorts
 import PatroniSupport
 
 struct ReinitCommand: ControlCommand {
@@ -44,7 +45,8 @@ struct ReinitCommand: ControlCommand {
             let answer = try await session.demand(
                 .post, "reinitialize", to: member, body: body, within: .seconds(3600))
             if session.report(answer, "reinitialize", member) { return true }
-            guard answer.text.hasSuffix(" already in progress"), !force.isForced,
+            let refusal = ReinitRefusal(body: answer.text, headerValue: answer.header(ReinitRefusal.headerName))
+            guard refusal.isJobInProgress, !force.isForced,
                 try await session.terminal.confirm("Do you want to cancel it and reinitialize anyway?")
             else { return false }
             body["force"] = true

@@ -81,8 +81,10 @@ package struct AgentBackend: APIBackend {
 
     package func deleteScheduledRestart() async -> Bool { await agent.cancelScheduledRestart() }
 
-    package func reinitialize(force: Bool, fromLeader: Bool) async -> String? {
-        if let reason = await agent.reasonToKeepData(force: force, fromLeader: fromLeader) { return reason }
+    package func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal? {
+        if let reason = await agent.reasonToKeepData(force: force, fromLeader: fromLeader) {
+            return ReinitRefusal(reason)
+        }
         return await agent.reinitialize(force: force, fromLeader: fromLeader)
     }
 

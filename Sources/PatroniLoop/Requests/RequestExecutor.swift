@@ -75,8 +75,9 @@ final class RequestExecutor {
     }
 
     /// Returns nil once the job has started, or the reason for the refusal.
-    func reinitialize(force: Bool, fromLeader: Bool, isolation: isolated any Actor = #isolation) async -> String? {
-        await requests.submit(ifClosed: RequestQueue.closedMessage) {
+    func reinitialize(force: Bool, fromLeader: Bool, isolation: isolated any Actor = #isolation) async -> ReinitRefusal?
+    {
+        await requests.submit(ifClosed: ReinitRefusal(RequestQueue.closedMessage)) {
             .reinitialize(force: force, fromLeader: fromLeader, $0)
         }
     }
@@ -142,14 +143,18 @@ final class RequestExecutor {
     }
 
     private func startReinitialization(force: Bool, fromLeader: Bool, isolation: isolated any Actor = #isolation) async
-        -> String?
+        -> ReinitRefusal?
     {
-        if requests.isClosed { return RequestQueue.closedMessage }
+        if requests.isClosed { return ReinitRefusal(RequestQueue.closedMessage) }
         switch observations.evaluate(.reinitialize(force: force, fromLeader: fromLeader)) {
-        case .refused(let refusal): return refusal.text
+        case .refused(.alreadyInProgress(let job)):
+            return ReinitRefusal(Refusal.alreadyInProgress(job).text, isJobInProgress: true)
+        case .refused(let refusal): return ReinitRefusal(refusal.text)
         case .begin(let job, let jobToCancel):
             if jobToCancel != nil { await jobRunner.cancel() }
-            guard jobDispatcher.start(job, allowsDataDeletion: true) != nil else { return Self.busyMessage }
+            guard jobDispatcher.start(job, allowsDataDeletion: true) != nil else {
+                return ReinitRefusal(Self.busyMessage)
+            }
             flightRecord.record(.requested(job))
             wakeUp.wake(.request)
             return nil

@@ -21,7 +21,7 @@ import Testing
         try await rig.eventually("the request is queued") { !queue.isEmpty }
         #expect(await loop.state.wakeUp.wait(until: rig.time.now, time: rig.time) == .request)
         let reinit = Task {
-            await queue.submit(ifClosed: "closed") { .reinitialize(force: true, fromLeader: false, $0) }
+            await queue.submit(ifClosed: ReinitRefusal("closed")) { .reinitialize(force: true, fromLeader: false, $0) }
         }
         #expect(await loop.state.wakeUp.wait(until: rig.time.now + .seconds(100), time: rig.time) == .request)
         queue.close()
@@ -31,8 +31,8 @@ import Testing
         guard case .drill(let first)? = queue.dequeue(), case .reinitialize(true, false, let second)? = queue.dequeue()
         else { throw RigFailure(text: "the requests are out of order") }
         first.resume(returning: "first")
-        second.resume(returning: "second")
-        #expect(await [drill.value, reinit.value] == ["first", "second"])
+        second.resume(returning: ReinitRefusal("second"))
+        #expect(await [drill.value, reinit.value?.message] == ["first", "second"])
         #expect(queue.isEmpty)
         await node.store.close()
     }

@@ -1,0 +1,26 @@
+// Why a member has refused `POST /reinitialize`.
+
+import PatroniDiagnostics
+
+/// The response body is Patroni's plain text, so the typed cause is sent in a header.
+package struct ReinitRefusal: Sendable, Hashable {
+    package static let headerName = "X-Patroni-Refusal"
+    private static let jobInProgress = "job_in_progress"
+
+    package let message: String
+    /// Whether another job is running, which a forced request would cancel.
+    package let isJobInProgress: Bool
+
+    package init(_ message: String, isJobInProgress: Bool = false) {
+        self.message = message
+        self.isJobInProgress = isJobInProgress
+    }
+
+    /// Reads a response. Patroni and earlier releases send no header.
+    package init(body: String, headerValue: String?) {
+        self.init(
+            body, isJobInProgress: headerValue.map { $0 == Self.jobInProgress } ?? LegacyPhrases.isJobInProgress(body))
+    }
+
+    package var headerValue: String { isJobInProgress ? Self.jobInProgress : "other" }
+}
