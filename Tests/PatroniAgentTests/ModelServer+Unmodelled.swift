@@ -6,7 +6,6 @@ import PatroniPorts
 import PatroniSupport
 
 extension ModelServer {
-    func isReachable(_ member: Member, by deadline: Moment) async -> Bool { true }
     func suspend() async {}
     func resume(before end: Moment?) async -> Bool { true }
     func stopReceiver(by deadline: Moment) async throws(JobFailure) { try await follow(.nobody, restart: false) }

@@ -68,6 +68,7 @@ struct Troubles: Sendable {
     var comparingTakes: Duration = .zero
     /// A standby that receives nothing.
     var isCutOff = false
+    var reachesOtherServers = true
     /// What is called off goes on regardless.
     var ignoresCancellation = false
     /// What a new client's write comes to.
@@ -313,6 +314,7 @@ actor ModelServer: AllServerCapabilities {
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {}
     func reconcileSlots(_ wanted: SlotWishes, by deadline: Moment) async {}
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? { nil }
+    func isReachable(_ member: Member, by deadline: Moment) async -> Bool { troubles.reachesOtherServers }
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? { nil }
     func probeWrite(_ trial: WriteTrialKind, by deadline: Moment) async -> WriteReport? {
         kind == .primary ? WriteReport(troubles.writes, at: time.wallTime) : nil

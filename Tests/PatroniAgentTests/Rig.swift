@@ -35,8 +35,9 @@ struct RigNode: Sendable {
     let callbacks: HeardCallbacks
 
     /// Creates the member's components without an agent. They run on the caller's actor.
-    func components(leaseGuard: any LeaseGuard = Unguarded()) -> LoopComponents {
+    func components(leaseGuard: any LeaseGuard = Unguarded(), peers: (any Peers)? = nil) -> LoopComponents {
         var ports = ports
+        ports.peers = peers ?? ports.peers
         ports.leaseGuard = leaseGuard
         return LoopComponents(ports: ports, configuration: configuration, wakeUp: WakeUpSignal())
     }

@@ -6,10 +6,34 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import Synchronization
 import TestSupport
 import Testing
 
 @testable import PatroniLoop
+
+/// Members that respond to every heartbeat with a promise until they are disconnected, and respond to nothing else.
+private final class PromisingPeers: Peers {
+    private let isConnected = Mutex(true)
+
+    func disconnect() { isConnected.withLock { $0 = false } }
+
+    func heartbeat(of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment) async
+        -> HeartbeatAnswer?
+    {
+        isConnected.withLock { $0 } ? .promised(Heartbeat.promise) : nil
+    }
+
+    func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] { [] }
+    func isAlive(_ member: Member, by deadline: Moment) async -> Bool { false }
+    func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName] { [] }
+    func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async {}
+    func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
+    func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool { false }
+    func failsafe(_ notice: FailsafeNotice, to members: [MemberName: String], by deadline: Moment) async
+        -> [FailsafeReply]
+    { [] }
+}
 
 @MainActor @Suite(.fewAtATime) struct HeartbeatServiceTests {
     @Test func `a standby makes promises only to the holder of the leader lock, and detects its failure`() async throws
@@ -17,6 +41,7 @@ import Testing
         let rig = try await Rig()
         let node = try await rig.node("beta", dcs: #", "synchronous_mode": true"#)
         let loop = node.components()
+        await node.server.trouble { $0.reachesOtherServers = false }
         let heartbeats = loop.leadership.heartbeats
         #expect(
             heartbeats.handleHeartbeat(from: "alpha", version: nil) == .failed("the member has not read the DCS yet"))
@@ -31,7 +56,10 @@ import Testing
         let promise = loop.state.config.settings.heartbeatPromise
         #expect(heartbeats.handleHeartbeat(from: "alpha", version: nil) == .promised(promise))
         #expect(heartbeats.responsiveLeader == "alpha")
-        try await rig.eventually("the heartbeats are overdue") { heartbeats.responsiveLeader == nil }
+        try await rig.eventually("the leader is unresponsive") {
+            loop.status.leaderMonitor.unresponsiveLeader == "alpha"
+        }
+        #expect(heartbeats.responsiveLeader == nil)
         loop.state.requests.close()
         await node.store.close()
     }
@@ -39,7 +67,8 @@ import Testing
     @Test func `a leader without its standby and the DCS is suspended until the DCS responds again`() async throws {
         let rig = try await Rig()
         let node = try await rig.node("alpha", dcs: #", "synchronous_mode": true, "ttl": 300"#)
-        let loop = node.components()
+        let peers = PromisingPeers()
+        let loop = node.components(peers: peers)
         await node.server.place(.primary, control: .inProduction)
         for _ in 1...3 { _ = await loop.cycle.haCycle.run() }
         #expect(loop.state.lease.isValid)
@@ -50,10 +79,11 @@ import Testing
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         let sync = SyncState(leader: "alpha", standbys: ["beta"])
         #expect(await loop.leadership.syncReplication.writeSyncKey(sync, ifVersion: cluster.sync.version).isWritten)
+        node.store.line = .silent
         loop.leadership.heartbeats.startIfNeeded()
         try await rig.eventually("a heartbeat has carried /sync") { loop.state.takeoverLists.allowances.isExposed }
 
-        node.store.line = .silent
+        peers.disconnect()
         try await rig.eventually("PostgreSQL is suspended") { loop.leadership.suspension.isInEffect }
         #expect(loop.state.lease.isValid)
         node.store.line = .healthy

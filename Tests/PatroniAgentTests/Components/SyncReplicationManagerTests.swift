@@ -43,9 +43,9 @@ import Testing
         await node.store.close()
     }
 
-    @Test func `a synchronous standby sets the names for its promotion in advance`() async throws {
+    @Test func `a quorum standby sets the names for its promotion in advance`() async throws {
         let rig = try await Rig()
-        let node = try await rig.node("beta", dcs: #", "synchronous_mode": true"#)
+        let node = try await rig.node("beta", dcs: #", "synchronous_mode": "quorum""#)
         let loop = node.components()
         await node.server.place(.standby, control: .inArchiveRecovery)
         await loop.services.postgresObserver.refresh()
@@ -54,7 +54,7 @@ import Testing
         cluster.sync = SyncState(leader: "alpha", standbys: ["beta", "gamma"])
         loop.state.cluster.recordRead(cluster, at: rig.time.wallTime)
         #expect(await loop.leadership.syncReplication.reconcile(until: rig.time.now + .seconds(2)) == nil)
-        #expect(await node.server.synchronousNames == .managed("gamma"))
+        #expect(await node.server.synchronousNames == .managed(SynchronousNames.any(1, of: ["gamma"]).text))
         #expect(loop.state.syncPlanner.hasPreparedNames)
         await node.store.close()
     }
