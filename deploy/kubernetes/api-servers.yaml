@@ -1,5 +1,5 @@
-# Lets every ServiceAccount read where the API servers are, which `bypass_api_service` needs. Applied once by an administrator of
-# the whole Kubernetes cluster: one binding for all namespaces, so that no cluster takes the right away from another.
+# Allows every ServiceAccount to read the API servers' addresses, which `bypass_api_service` requires. A cluster administrator
+# applies this file once. One binding covers all namespaces, so that uninstalling one cluster does not affect another.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

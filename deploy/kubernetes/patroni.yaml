@@ -1,8 +1,8 @@
-# Three members on Endpoints. `kubectl apply -f patroni.yaml`, in any namespace (-n); what to change: deploy/README.md.
-# Writing Endpoints takes an administrator of the whole Kubernetes cluster, to grant the Role.
-# Every object is one that Kubernetes 1.20 to 1.36 know.
+# A three-member cluster with Endpoints as the DCS, for Kubernetes 1.20 to 1.36. See docs/kubernetes.md.
+# Install it in any namespace with `kubectl apply -n NAMESPACE -f patroni.yaml`. Only a cluster administrator can grant the Role,
+# because it includes write access to Endpoints.
 
-# Keeps Kubernetes from collecting the Endpoints patronidemo-config, which hold the cluster's configuration.
+# Prevents garbage collection of the Endpoints patronidemo-config, which hold the dynamic configuration.
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,7 +13,7 @@ metadata:
 spec:
   clusterIP: None
 ---
-# Gives every pod a name of its own: patronidemo-0.patronidemo-pods.
+# Gives every pod a DNS name, such as patronidemo-0.patronidemo-pods.
 apiVersion: v1
 kind: Service
 metadata:
@@ -45,7 +45,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: patronidemo-pods
-  # After an outage of everything all members have to come up before one of them may lead.
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -60,7 +60,7 @@ spec:
         cluster-name: patronidemo
     spec:
       serviceAccountName: patronidemo
-      # A primary hands over and stops cleanly in this time.
+      # The time that a primary has to perform a switchover and shut down cleanly.
       terminationGracePeriodSeconds: 120
       affinity:
         podAntiAffinity:
@@ -77,12 +77,12 @@ spec:
         runAsUser: 999
         runAsGroup: 999
         fsGroup: 999
-        # Not at every start: on a large volume that takes minutes.
+        # Changing the ownership at every start would take minutes on a large volume.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-      # The volume's mount point belongs to root: the data directory is one below it, which is ours, and private.
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: patroni
         imagePullPolicy: IfNotPresent
@@ -119,7 +119,7 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 3
           failureThreshold: 3
-        # A member that can't reach the API server yet has no REST API either.
+        # The REST API does not start until the member has reached the API server.
         startupProbe:
           httpGet:
             scheme: HTTP
@@ -145,7 +145,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
-        # Needs what api-servers.yaml grants, and is off without it.
+        # This requires the permission in api-servers.yaml, and is disabled without it.
         - name: PATRONI_KUBERNETES_BYPASS_API_SERVICE
           value: 'true'
         - name: PATRONI_KUBERNETES_USE_ENDPOINTS
@@ -219,8 +219,8 @@ spec:
         requests:
           storage: 5Gi
 ---
-# Writes go here. Patroni makes the Endpoints of this name and writes the leader's address into them, so there is no selector,
-# and they must not stand in this file: applying it again would lead clients nowhere.
+# Routes clients to the primary. There is no selector, because the leader writes its address into the Endpoints of this name.
+# Do not add those Endpoints to this file. Reapplying it would erase the address.
 apiVersion: v1
 kind: Service
 metadata:
@@ -252,7 +252,7 @@ spec:
   - port: 5432
     targetPort: 5432
 ---
-# Change them: kubectl create secret generic patronidemo --from-literal=superuser-password=… --from-literal=…
+# Replace these passwords: kubectl create secret generic patronidemo --from-literal=superuser-password=… --from-literal=…
 apiVersion: v1
 kind: Secret
 metadata:
@@ -277,16 +277,16 @@ metadata:
 rules:
 - apiGroups: ['']
   resources: [endpoints]
-  # delete and deletecollection: only for `patronictl remove`
+  # Only `patronictl remove` requires delete and deletecollection.
   verbs: [create, get, list, patch, update, watch, delete, deletecollection]
 - apiGroups: ['']
   resources: [pods]
   verbs: [get, list, patch, update, watch]
-# To make the Service patronidemo-config, where nobody has made it as this file does.
+# The agent creates the Service patronidemo-config if it does not exist.
 - apiGroups: ['']
   resources: [services]
   verbs: [create]
-# OpenShift: owning an address in Endpoints is a right of its own there.
+# OpenShift requires this additional permission to write a pod's address into Endpoints.
 - apiGroups: ['']
   resources: [endpoints/restricted]
   verbs: [create]

@@ -1,4 +1,4 @@
-# What all members share: patronictl edit-config batman --apply cluster.yml
+# Dynamic configuration. Apply it with `patronictl edit-config shop --apply cluster.yml`.
 slots:
-  # The primary keeps the log until Barman has it. The agents keep the slot on the standbys too, and move it there.
+  # The primary retains WAL until Barman has received it. The agents also create and advance the slot on the replicas.
   barman: {type: physical}

@@ -1,4 +1,5 @@
--- What Barman may do. PostgreSQL 15 or newer; before, the functions are pg_start_backup and pg_stop_backup, and pg_checkpoint is missing.
+-- Barman's role and privileges, for PostgreSQL 15 or later.
+-- In earlier versions, the functions are pg_start_backup and pg_stop_backup, and the role pg_checkpoint does not exist.
 CREATE ROLE barman LOGIN REPLICATION;
 GRANT pg_read_all_settings, pg_read_all_stats, pg_checkpoint TO barman;
 GRANT EXECUTE ON FUNCTION pg_backup_start(text, boolean), pg_backup_stop(boolean), pg_switch_wal(), pg_create_restore_point(text) TO barman;

@@ -1,11 +1,11 @@
-# What all members share: patronictl edit-config batman --apply cluster.yml, then patronictl restart batman --pending
+# Dynamic configuration. Apply it with `patronictl edit-config shop --apply cluster.yml`, then run `patronictl restart shop --pending`.
 postgresql:
   parameters:
     archive_mode: "on"
-    # Only the primary archives, whoever that is. PostgreSQL keeps each segment until this command has succeeded.
+    # Only the current primary archives. PostgreSQL keeps each WAL segment until this command has succeeded.
     archive_command: pgbackrest --stanza=main archive-push "%p"
-    # A quiet cluster loses no more than this with all its members.
+    # Limits the data loss on a cluster with few writes if all members are lost.
     archive_timeout: 60s
   recovery_conf:
-    # A replica that was away for long takes from the archive what the primary no longer has.
+    # A replica fetches WAL from the archive if the primary has already removed it.
     restore_command: pgbackrest --stanza=main archive-get %f "%p"

@@ -1,36 +1,36 @@
-# For `promtool test rules`: when the alerts are given, a minute to a column.
+# Unit tests for rules.yml, with one sample per minute. Run them with `promtool test rules rules-test.yml`.
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
-- name: a cluster in which nothing is wrong
+- name: a healthy cluster
   interval: 1m
   input_series:
   - {series: 'up{job="patroni",instance="10.0.0.1:8008"}', values: 1x90}
-  - {series: 'patroni_primary{scope="batman",name="pg1"}', values: 1x90}
-  - {series: 'patroni_primary{scope="batman",name="pg2"}', values: 0x90}
-  - {series: 'patroni_standby_leader{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_standby_leader{scope="batman",name="pg2"}', values: 0x90}
-  - {series: 'patroni_replica{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_replica{scope="batman",name="pg2"}', values: 1x90}
-  - {series: 'patroni_sync_standby{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_sync_standby{scope="batman",name="pg2"}', values: 0x90}
-  - {series: 'patroni_quorum_standby{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_quorum_standby{scope="batman",name="pg2"}', values: 1x90}
-  - {series: 'patroni_sealed_failover_possible{scope="batman",name="pg1"}', values: 1x90}
-  - {series: 'patroni_postgres_streaming{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_postgres_streaming{scope="batman",name="pg2"}', values: 1x90}
-  - {series: 'patroni_postgres_running{scope="batman",name="pg2"}', values: 1x90}
-  - {series: 'patroni_postgres_timeline{scope="batman",name="pg1"}', values: 7x90}
-  - {series: 'patroni_xlog_location{scope="batman",name="pg1"}', values: 9000000000x90}
-  - {series: 'patroni_xlog_location{scope="batman",name="pg2"}', values: 0x90}
-  - {series: 'patroni_xlog_replayed_location{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_xlog_replayed_location{scope="batman",name="pg2"}', values: 8999000000x90}
-  - {series: 'patroni_dcs_last_seen{scope="batman",name="pg1"}', values: 0+60x90}
-  # For a minute, as when a standby comes back.
-  - {series: 'patroni_writes_blocked{scope="batman",name="pg1"}', values: 0x78 1 0x11}
-  # Asynchronous, with troubles of its own.
-  - {series: 'patroni_sync_standby{scope="robin",name="r1"}', values: 0x90}
-  - {series: 'patroni_quorum_standby{scope="robin",name="r1"}', values: 0x90}
+  - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 1x90}
+  - {series: 'patroni_primary{scope="shop",name="pg2"}', values: 0x90}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg2"}', values: 0x90}
+  - {series: 'patroni_replica{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_replica{scope="shop",name="pg2"}', values: 1x90}
+  - {series: 'patroni_sync_standby{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_sync_standby{scope="shop",name="pg2"}', values: 0x90}
+  - {series: 'patroni_quorum_standby{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_quorum_standby{scope="shop",name="pg2"}', values: 1x90}
+  - {series: 'patroni_sealed_failover_possible{scope="shop",name="pg1"}', values: 1x90}
+  - {series: 'patroni_postgres_streaming{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_postgres_streaming{scope="shop",name="pg2"}', values: 1x90}
+  - {series: 'patroni_postgres_running{scope="shop",name="pg2"}', values: 1x90}
+  - {series: 'patroni_postgres_timeline{scope="shop",name="pg1"}', values: 7x90}
+  - {series: 'patroni_xlog_location{scope="shop",name="pg1"}', values: 9000000000x90}
+  - {series: 'patroni_xlog_location{scope="shop",name="pg2"}', values: 0x90}
+  - {series: 'patroni_xlog_replayed_location{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_xlog_replayed_location{scope="shop",name="pg2"}', values: 8999000000x90}
+  - {series: 'patroni_dcs_last_seen{scope="shop",name="pg1"}', values: 0+60x90}
+  # Writes block for one minute, as when a standby reconnects.
+  - {series: 'patroni_writes_blocked{scope="shop",name="pg1"}', values: 0x78 1 0x11}
+  # An asynchronous cluster has no synchronous standby.
+  - {series: 'patroni_sync_standby{scope="billing",name="r1"}', values: 0x90}
+  - {series: 'patroni_quorum_standby{scope="billing",name="r1"}', values: 0x90}
   alert_rule_test:
   - {eval_time: 80m, alertname: PatroniNoPrimary}
   - {eval_time: 80m, alertname: PatroniTwoPrimaries}
@@ -38,66 +38,126 @@ tests:
   - {eval_time: 80m, alertname: PatroniNoSynchronousStandby}
   - {eval_time: 80m, alertname: PatroniWritesBlocked}
   - {eval_time: 80m, alertname: PatroniStopped}
+  - {eval_time: 80m, alertname: PatroniMemberMissing}
   - {eval_time: 80m, alertname: PatroniReplicaNotStreaming}
   - {eval_time: 80m, alertname: PatroniReplicaBehind}
   - {eval_time: 80m, alertname: PatroniStoreSilent}
   - {eval_time: 80m, alertname: PatroniChangesPrimaryOften}
-- name: one cluster has no primary, of the other nobody answers any more
+- name: one cluster has no primary, and all members of another are unreachable
   interval: 1m
   input_series:
-  - {series: 'patroni_primary{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_standby_leader{scope="batman",name="pg1"}', values: 0x90}
-  - {series: 'patroni_primary{scope="robin",name="r1"}', values: 1x60 _x30}
-  - {series: 'patroni_standby_leader{scope="robin",name="r1"}', values: 0x60 _x30}
-  - {series: 'patroni_primary{scope="catwoman",name="c1"}', values: 1x90}
-  - {series: 'patroni_standby_leader{scope="catwoman",name="c1"}', values: 0x90}
+  - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_primary{scope="billing",name="r1"}', values: 1x60 _x30}
+  - {series: 'patroni_standby_leader{scope="billing",name="r1"}', values: 0x60 _x30}
+  - {series: 'patroni_primary{scope="crm",name="c1"}', values: 1x90}
+  - {series: 'patroni_standby_leader{scope="crm",name="c1"}', values: 0x90}
   alert_rule_test:
   - eval_time: 80m
     alertname: PatroniNoPrimary
     exp_alerts:
-    - exp_labels: {severity: critical, scope: batman}
-      exp_annotations: {summary: 'batman has no primary, or none that can be asked'}
-    - exp_labels: {severity: critical, scope: robin}
-      exp_annotations: {summary: 'robin has no primary, or none that can be asked'}
+    - exp_labels: {severity: critical, scope: shop}
+      exp_annotations: {summary: 'shop has no primary, or its primary is unreachable'}
+    - exp_labels: {severity: critical, scope: billing}
+      exp_annotations: {summary: 'billing has no primary, or its primary is unreachable'}
 - name: two primaries, and a replica that has stopped
   interval: 1m
   input_series:
-  - {series: 'patroni_primary{scope="batman",name="pg1"}', values: 1x30}
-  - {series: 'patroni_primary{scope="batman",name="pg2"}', values: 1x30}
-  - {series: 'patroni_replica{scope="batman",name="pg3"}', values: 1x30}
-  - {series: 'patroni_sync_standby{scope="batman",name="pg3"}', values: 0x30}
-  - {series: 'patroni_quorum_standby{scope="batman",name="pg3"}', values: 0x30}
-  - {series: 'patroni_sealed_failover_possible{scope="batman",name="pg1"}', values: 0x30}
-  - {series: 'patroni_postgres_streaming{scope="batman",name="pg3"}', values: 0x30}
-  - {series: 'patroni_xlog_location{scope="batman",name="pg1"}', values: 9000000000x30}
-  - {series: 'patroni_xlog_replayed_location{scope="batman",name="pg3"}', values: 5x30}
-  - {series: 'patroni_writes_blocked{scope="batman",name="pg1"}', values: 1x30}
+  - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 1x30}
+  - {series: 'patroni_primary{scope="shop",name="pg2"}', values: 1x30}
+  - {series: 'patroni_replica{scope="shop",name="pg3"}', values: 1x30}
+  - {series: 'patroni_sync_standby{scope="shop",name="pg3"}', values: 0x30}
+  - {series: 'patroni_quorum_standby{scope="shop",name="pg3"}', values: 0x30}
+  - {series: 'patroni_sealed_failover_possible{scope="shop",name="pg1"}', values: 0x30}
+  - {series: 'patroni_postgres_streaming{scope="shop",name="pg3"}', values: 0x30}
+  - {series: 'patroni_xlog_location{scope="shop",name="pg1"}', values: 9000000000x30}
+  - {series: 'patroni_xlog_replayed_location{scope="shop",name="pg3"}', values: 5x30}
+  - {series: 'patroni_writes_blocked{scope="shop",name="pg1"}', values: 1x30}
   alert_rule_test:
   - eval_time: 20m
     alertname: PatroniWritesBlocked
     exp_alerts:
-    - exp_labels: {severity: critical, scope: batman, name: pg1}
-      exp_annotations: {summary: 'Writes of new clients to batman do not get through'}
+    - exp_labels: {severity: critical, scope: shop, name: pg1}
+      exp_annotations: {summary: 'New clients cannot write to shop'}
   - eval_time: 20m
     alertname: PatroniTwoPrimaries
     exp_alerts:
-    - exp_labels: {severity: critical, scope: batman}
-      exp_annotations: {summary: 'More than one member of batman says that it is the primary'}
+    - exp_labels: {severity: critical, scope: shop}
+      exp_annotations: {summary: 'Split-brain: more than one member of shop reports that it is the primary'}
   - eval_time: 20m
     alertname: PatroniNoSynchronousStandby
     exp_alerts:
-    - exp_labels: {severity: critical, scope: batman}
-      exp_annotations: {summary: 'No standby of batman confirms commits: losing the primary now loses data, or writes wait'}
+    - exp_labels: {severity: critical, scope: shop}
+      exp_annotations: {summary: 'shop has no synchronous standby: a failover can lose data, or commits block in strict mode'}
   - eval_time: 20m
     alertname: PatroniReplicaNotStreaming
     exp_alerts:
-    - exp_labels: {severity: warning, scope: batman, name: pg3}
-      exp_annotations: {summary: 'pg3 of batman does not stream'}
+    - exp_labels: {severity: warning, scope: shop, name: pg3}
+      exp_annotations: {summary: 'The replica pg3 in shop is not streaming'}
   - eval_time: 20m
     alertname: PatroniReplicaBehind
     exp_alerts:
-    - exp_labels: {severity: warning, scope: batman, name: pg3}
-      exp_annotations: {summary: 'pg3 of batman is far behind its primary'}
+    - exp_labels: {severity: warning, scope: shop, name: pg3}
+      exp_annotations: {summary: 'The replica pg3 in shop has high replay lag'}
+- name: one failover skips ten timeline IDs
+  interval: 1m
+  input_series:
+  - {series: 'patroni_postgres_timeline{scope="shop",name="pg1"}', values: 2x69 0x20}
+  - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 1x69 0x20}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_postgres_timeline{scope="shop",name="pg2"}', values: 2x69 13x20}
+  - {series: 'patroni_primary{scope="shop",name="pg2"}', values: 0x69 1x20}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg2"}', values: 0x90}
+  alert_rule_test:
+  - {eval_time: 80m, alertname: PatroniChangesPrimaryOften}
+- name: the primary restarts three times while a replica is on an older timeline
+  interval: 1m
+  input_series:
+  - {series: 'patroni_postgres_timeline{scope="shop",name="pg1"}', values: 7x64 0 7x4 0 7x4 0 7x12}
+  - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 1x64 0 1x4 0 1x4 0 1x12}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_postgres_timeline{scope="shop",name="pg2"}', values: 3x90}
+  - {series: 'patroni_primary{scope="shop",name="pg2"}', values: 0x90}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg2"}', values: 0x90}
+  alert_rule_test:
+  - {eval_time: 70m, alertname: PatroniChangesPrimaryOften}
+  - {eval_time: 85m, alertname: PatroniChangesPrimaryOften}
+- name: three failovers in ten minutes
+  interval: 1m
+  input_series:
+  - {series: 'patroni_postgres_timeline{scope="shop",name="pg1"}', values: 2x9 3x4 4x4 5x70}
+  - {series: 'patroni_primary{scope="shop",name="pg1"}', values: 1x9 0x4 1x4 0x70}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg1"}', values: 0x90}
+  - {series: 'patroni_postgres_timeline{scope="shop",name="pg2"}', values: 2x9 3x4 4x4 5x70}
+  - {series: 'patroni_primary{scope="shop",name="pg2"}', values: 0x9 1x4 0x4 1x70}
+  - {series: 'patroni_standby_leader{scope="shop",name="pg2"}', values: 0x90}
+  alert_rule_test:
+  - {eval_time: 19m, alertname: PatroniChangesPrimaryOften}
+  - eval_time: 21m
+    alertname: PatroniChangesPrimaryOften
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop}
+      exp_annotations: {summary: 'shop has had more than two failovers or switchovers in an hour'}
+  - {eval_time: 75m, alertname: PatroniChangesPrimaryOften}
+- name: a member becomes unreachable, and archiving fails
+  interval: 1m
+  input_series:
+  - {series: 'patroni_postgres_running{scope="shop",name="pg1"}', values: 1x30}
+  - {series: 'patroni_postgres_running{scope="shop",name="pg2"}', values: 1x5}
+  - {series: 'pg_stat_archiver_failed_count{scope="shop",instance="10.0.0.1:9187"}', values: 0+3x30}
+  - {series: 'pg_stat_archiver_failed_count{instance="unrelated:9187"}', values: 0+3x30}
+  alert_rule_test:
+  - {eval_time: 15m, alertname: PatroniMemberMissing}
+  - eval_time: 25m
+    alertname: PatroniMemberMissing
+    exp_alerts:
+    - exp_labels: {severity: warning, scope: shop}
+      exp_annotations: {summary: 'PostgreSQL is not running on all members of shop'}
+  - eval_time: 25m
+    alertname: PatroniArchivingFails
+    exp_alerts:
+    - exp_labels: {severity: critical, scope: shop, instance: '10.0.0.1:9187'}
+      exp_annotations: {summary: 'WAL archiving is failing in shop, so WAL is filling the disk'}
 - name: etcd loses a member and then quorum, while the stopped service on pg2 still reports a healthy cluster
   interval: 1m
   input_series:
@@ -142,14 +202,14 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, scope: shop, node: pg3}
       exp_annotations: {summary: 'The certificate of pg3 in shop expires within 14 days'}
-- name: patroni-care is healthy on pg1, stopped on pg2, failing on pg3, not started on pg4, and not used by batman
+- name: patroni-care is healthy on pg1, stopped on pg2, failing on pg3, not started on pg4, and not used by billing
   interval: 1m
   input_series:
   - {series: 'patroni_version{scope="shop",name="pg1"}', values: 40105x30}
   - {series: 'patroni_version{scope="shop",name="pg2"}', values: 40105x30}
   - {series: 'patroni_version{scope="shop",name="pg3"}', values: 40105x30}
   - {series: 'patroni_version{scope="shop",name="pg4"}', values: 40105x30}
-  - {series: 'patroni_version{scope="batman",name="pg1"}', values: 40105x30}
+  - {series: 'patroni_version{scope="billing",name="pg1"}', values: 40105x30}
   - {series: 'patroni_maintenance_last_run_timestamp_seconds{scope="shop",name="pg1"}', values: 0+60x30}
   - {series: 'patroni_maintenance_failing_jobs{scope="shop",name="pg1"}', values: 0x30}
   - {series: 'patroni_maintenance_last_run_timestamp_seconds{scope="shop",name="pg2"}', values: 0x30}

@@ -1,77 +1,92 @@
-# Alerts for all clusters that Prometheus reads, each named by its `scope`. What to do about them: docs/why.md
+# Alerts for every cluster that Prometheus scrapes. The label `scope` is the cluster's name. Runbook: docs/why.md#alerts
+# The Helm chart's rules are generated from this file by `make charts`.
 groups:
 - name: patroni
   rules:
   - alert: PatroniNoPrimary
-    # Who was there an hour ago and says nothing any more counts as well.
+    # The second term matches a cluster whose members have all become unreachable.
     expr: sum by (scope) (patroni_primary + patroni_standby_leader) == 0 or
       group by (scope) (patroni_primary offset 1h) unless group by (scope) (patroni_primary)
     for: 1m
     labels: {severity: critical}
-    annotations: {summary: '{{ $labels.scope }} has no primary, or none that can be asked'}
+    annotations: {summary: '{{ $labels.scope }} has no primary, or its primary is unreachable'}
   - alert: PatroniTwoPrimaries
     expr: sum by (scope) (patroni_primary) > 1
     for: 1m
     labels: {severity: critical}
-    annotations: {summary: 'More than one member of {{ $labels.scope }} says that it is the primary'}
+    annotations: {summary: 'Split-brain: more than one member of {{ $labels.scope }} reports that it is the primary'}
   - alert: PatroniFailsafe
     expr: max by (scope) (patroni_failsafe_mode_is_active) == 1
     for: 1m
     labels: {severity: critical}
-    annotations: {summary: 'The store is away; {{ $labels.scope }} takes writes only as long as all its members answer'}
+    annotations: {summary: '{{ $labels.scope }} is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
   - alert: PatroniSilent
     expr: up{job="patroni"} == 0
     for: 5m
     labels: {severity: warning}
-    annotations: {summary: 'The agent at {{ $labels.instance }} does not answer'}
+    annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
   - alert: PatroniStoreSilent
     expr: time() - patroni_dcs_last_seen > 60
     for: 1m
     labels: {severity: warning}
-    annotations: {summary: '{{ $labels.name }} of {{ $labels.scope }} does not reach the store'}
+    annotations: {summary: '{{ $labels.name }} in {{ $labels.scope }} cannot reach the DCS'}
   - alert: PatroniNoSynchronousStandby
     # Only synchronous clusters have this metric.
     expr: sum by (scope) (patroni_sync_standby + patroni_quorum_standby) == 0
       and on (scope) patroni_sealed_failover_possible
     for: 2m
     labels: {severity: critical}
-    annotations: {summary: 'No standby of {{ $labels.scope }} confirms commits: losing the primary now loses data, or writes wait'}
+    annotations: {summary: '{{ $labels.scope }} has no synchronous standby: a failover can lose data, or commits block in strict mode'}
   - alert: PatroniWritesBlocked
     # Only primaries have this metric.
     expr: patroni_writes_blocked == 1
     for: 2m
     labels: {severity: critical}
-    annotations: {summary: 'Writes of new clients to {{ $labels.scope }} do not get through'}
+    annotations: {summary: 'New clients cannot write to {{ $labels.scope }}'}
   - alert: PatroniStopped
     expr: patroni_postgres_running == 0
     for: 10m
     labels: {severity: warning}
-    annotations: {summary: 'PostgreSQL of {{ $labels.name }} in {{ $labels.scope }} does not run'}
+    annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in {{ $labels.scope }}'}
+  - alert: PatroniMemberMissing
+    expr: sum by (scope) (patroni_postgres_running)
+      < count by (scope) (group by (scope, name) (max_over_time(patroni_postgres_running[1h])))
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: 'PostgreSQL is not running on all members of {{ $labels.scope }}'}
   - alert: PatroniReplicaNotStreaming
     expr: patroni_postgres_streaming == 0 and patroni_replica == 1
     for: 10m
     labels: {severity: warning}
-    annotations: {summary: '{{ $labels.name }} of {{ $labels.scope }} does not stream'}
+    annotations: {summary: 'The replica {{ $labels.name }} in {{ $labels.scope }} is not streaming'}
   - alert: PatroniReplicaBehind
     expr: max by (scope) (patroni_xlog_location) - on (scope) group_right () patroni_xlog_replayed_location > 1e9
       and patroni_replica == 1
     for: 5m
     labels: {severity: warning}
-    annotations: {summary: '{{ $labels.name }} of {{ $labels.scope }} is far behind its primary'}
+    annotations: {summary: 'The replica {{ $labels.name }} in {{ $labels.scope }} has high replay lag'}
   - alert: PatroniChangesPrimaryOften
-    expr: max by (scope) (patroni_postgres_timeline) - max by (scope) (patroni_postgres_timeline offset 1h) > 2
+    # A promotion can skip timeline IDs, so this counts the changes of the leader's ID instead of subtracting IDs.
+    expr: changes(max by (scope) (patroni_postgres_timeline > 0
+      and patroni_primary + patroni_standby_leader > 0)[1h:15s]) > 2
     labels: {severity: warning}
-    annotations: {summary: '{{ $labels.scope }} has changed its primary more than twice in an hour'}
+    annotations: {summary: '{{ $labels.scope }} has had more than two failovers or switchovers in an hour'}
+  - alert: PatroniArchivingFails
+    # This metric comes from postgres_exporter. PostgreSQL retries a failed archive command every minute.
+    expr: increase(pg_stat_archiver_failed_count{scope!=""}[5m]) > 0
+    for: 10m
+    labels: {severity: critical}
+    annotations: {summary: 'WAL archiving is failing in {{ $labels.scope }}, so WAL is filling the disk'}
   - alert: PatroniPaused
     expr: max by (scope) (patroni_is_paused) == 1
     for: 1h
     labels: {severity: warning}
-    annotations: {summary: '{{ $labels.scope }} is in maintenance mode: nobody takes over when its primary fails'}
+    annotations: {summary: '{{ $labels.scope }} is in maintenance mode, so automatic failover is disabled'}
   - alert: PatroniPendingRestart
     expr: patroni_pending_restart == 1
     for: 1d
     labels: {severity: info}
-    annotations: {summary: 'A setting of {{ $labels.name }} in {{ $labels.scope }} waits for a restart of PostgreSQL'}
+    annotations: {summary: 'A parameter change on {{ $labels.name }} in {{ $labels.scope }} requires a PostgreSQL restart'}
 # Only clusters that `patroni init` has set up have these metrics: docs/etcd.md
 - name: patroni-maintenance
   rules:

@@ -1,4 +1,4 @@
-# A new cluster with the data that `shop` had at a moment, out of a repository on a volume.
+# Point-in-time recovery of `shop` into a new cluster, from a repository on a volume.
 existingSecret: demo-passwords
 tls: {from: none}
 adminUser: owner

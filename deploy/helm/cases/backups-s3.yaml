@@ -1,4 +1,4 @@
-# Backups in a bucket that many clusters share, with keys from a Secret; the primary keeps its processor.
+# Backups in a bucket that many clusters share, with keys from a Secret and a CPU limit for the backup container.
 existingSecret: demo-passwords
 tls: {from: secret, secretName: demo-tls}
 backups:

@@ -1,3 +1,3 @@
-# Certificates that renew themselves. The CA is the namespace's own Issuer.
+# Certificates that cert-manager renews, from an Issuer in the same namespace.
 existingSecret: demo-passwords
 tls: {from: cert-manager, issuer: {name: databases-ca}}

@@ -1,3 +1,3 @@
-# Nothing but what would be random: passwords, and the certificate.
+# The defaults, with fixed values for the passwords and the certificate, which would otherwise be random.
 passwords: {superuser: s, replication: r, restapi: a}
 tls: {from: secret, secretName: demo-tls}

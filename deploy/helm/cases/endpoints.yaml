@@ -1,5 +1,5 @@
-# As an administrator of the whole Kubernetes cluster installs it: Endpoints, the API servers without their Service, and the role
-# label that older Services select.
+# For a cluster administrator: Endpoints as the DCS, direct connections to the API servers, and the role label that older Services
+# select.
 store: endpoints
 bypassApiService: true
 leaderLabelValue: master

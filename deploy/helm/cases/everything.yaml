@@ -1,4 +1,4 @@
-# Every value set to something else than its default.
+# Every value differs from its default.
 replicas: 5
 scope: batman
 dcs: {failsafe_mode: false, standby_cluster: {host: other.example.org}, postgresql: {pg_hba: [host all all all md5]}}

@@ -1,4 +1,4 @@
-# A developer's laptop: one member, gone with its pod, nothing to protect.
+# For development: one member, whose data is deleted with its pod.
 replicas: 1
 storage: {persistent: false}
 tls: {from: none}

@@ -1,4 +1,4 @@
-# In the middle of a change over from Endpoints to a Lease, on OpenShift.
+# A migration from Endpoints to a Lease that is in progress, on OpenShift.
 store: endpoints
 leaderObject: lease
 changesOver: true

@@ -1,4 +1,4 @@
-# A cluster for Norway: where YAML reads it bare, the name is no text.
+# A cluster named "no", which YAML reads as a boolean unless it is quoted.
 scope: 'no'
 existingSecret: passwords
 tls: {from: secret, secretName: certificates}

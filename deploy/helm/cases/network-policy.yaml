@@ -1,4 +1,4 @@
-# Only the shop's pods may connect, and only Prometheus may read metrics.
+# Only the application's pods can connect, and only Prometheus can read metrics.
 existingSecret: demo-passwords
 tls: {from: secret, secretName: demo-tls}
 networkPolicy:

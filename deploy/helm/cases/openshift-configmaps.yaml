@@ -1,4 +1,4 @@
-# Under the restricted-v2 SCC, on ConfigMaps as by default, with an administrator, without volumes.
+# OpenShift with the restricted-v2 SCC, ConfigMaps as the DCS, an admin role, and no persistent volumes.
 openshift: true
 adminUser: admin
 passwords: {superuser: s, replication: r, restapi: p, admin: a}

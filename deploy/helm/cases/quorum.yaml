@@ -1,4 +1,4 @@
-# Production: no acknowledged row is lost, one member in each zone, and five in all, so that two may fail.
+# For production: quorum commit, and five members spread across zones, so that the cluster tolerates two failures.
 replicas: 5
 dcs:
   ttl: 20

@@ -1,2 +1,2 @@
-# As refused-without-passwords, for the certificate.
+# Without access to Kubernetes, every rendering would generate a new certificate, so the chart rejects these values.
 existingSecret: demo-passwords

@@ -1,2 +1,2 @@
-# Rendered without a Kubernetes cluster to ask: new passwords each time. What is rendered is the refusal.
+# Without access to Kubernetes, every rendering would generate new passwords, so the chart rejects these values.
 tls: {from: none}

@@ -1,4 +1,4 @@
-# One of many clusters in one namespace: a ServiceAccount and a Secret for all of them, everything else of its own.
+# One of many clusters in a namespace, which share a ServiceAccount and a Secret.
 scope: tenant-a
 existingSecret: tenants
 tls: {from: secret, secretName: tenants-tls}

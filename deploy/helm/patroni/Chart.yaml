@@ -1,8 +1,8 @@
 apiVersion: v2
 name: patroni
-description: PostgreSQL that elects its primary by itself, on Kubernetes' own API
+description: Highly available PostgreSQL with automatic failover, using the Kubernetes API as the DCS
 type: application
 version: 3.2.0
 appVersion: 4.1.5
-# Nothing here that 1.20 does not know, and nothing that 1.36 has dropped.
+# The chart supports Kubernetes 1.20 to 1.36.
 kubeVersion: '>=1.20.0-0'

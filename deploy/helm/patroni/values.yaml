@@ -1,9 +1,8 @@
-# All values, with what they mean. values.schema.json refuses any other. The cluster (scope) is called like the release unless
-# `scope` says otherwise.
+# This file lists every value of the chart. values.schema.json rejects any other.
 
-# How many members.
+# The number of members.
 replicas: 3
-# The cluster's name, by which its objects are called; default: the release's name.
+# The cluster's name, which is also used to name its Kubernetes objects. The default is the release name.
 scope: ''
 
 image:
@@ -12,66 +11,68 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# What all members share: Patroni's `bootstrap.dcs`, see "Shared by the cluster" in docs/configuration.md. PostgreSQL's parameters
-# and pg_hba belong here, under `postgresql`. A change is brought to the running cluster without restarting a pod (applyDcs).
+# The dynamic configuration (Patroni's `bootstrap.dcs`), described in docs/configuration.md. Set PostgreSQL parameters and pg_hba
+# here, under `postgresql`. Changes are applied to the running cluster without restarting pods (see applyDcs).
 dcs:
-  # Without it an outage of the API server stops the writes of all clusters at once.
+  # Without failsafe mode, an outage of the Kubernetes API server stops writes in every cluster.
   failsafe_mode: true
-# true: a Job lays `dcs` over what the running cluster has, each time that `dcs` or the image has changed. Settings that are not in
-# `dcs` stay as they are, and so do `standby_cluster` and `pause`, which belong to whoever operates the cluster.
+# If true, a Job merges `dcs` into the running cluster's dynamic configuration whenever `dcs` or the image changes. The Job does not
+# change settings that are not in `dcs`, and never changes `standby_cluster` or `pause`.
 applyDcs: true
-# Everything else that a member's own configuration may say (docs/configuration.md): log, tags, bootstrap, watchdog, callbacks, …
-# It wins over the image's and the chart's. A change restarts the pods, one after the other.
+# Each member's local configuration (docs/configuration.md), such as log, tags, bootstrap, watchdog and callbacks. It overrides the
+# settings of the image and the chart. A change causes a rolling restart.
 config: {}
 
-# Where the cluster's state is. Empty: configmaps, and for a running cluster where it is.
-# configmaps: Services find the leader by its pod's role label, through the readiness of pods. A namespace's administrator
-# can install it.
-# endpoints: the leader's address is written into Endpoints, a failover reaches clients at once. Installing it takes the right to
-# grant writing Endpoints, which from Kubernetes 1.22 on only administrators of the whole cluster have.
-# Never change it for a running cluster: its members would no longer see each other.
+# The Kubernetes objects that serve as the distributed configuration store (DCS). If empty, a new cluster uses configmaps, and an
+# existing cluster keeps its setting.
+#   configmaps: Services select the leader by its pod's role label and readiness. A namespace administrator can install this.
+#   endpoints: The leader writes its address into Endpoints, so clients are rerouted immediately after a failover. Installing
+#     this requires permission to grant write access to Endpoints, which only cluster administrators have since Kubernetes 1.22.
+# Never change this value for a running cluster, because its members would no longer see each other.
 store: ''
-# The headless Service that gives the pods their names. Empty: SCOPE-members, SCOPE-pods with `store: endpoints`, and for a running cluster
-# what it has. To be said only where nobody can be asked (Argo CD), for a cluster that chart 1.0.0 has installed with `store: configmaps`:
-# SCOPE-pods.
+# The headless Service that gives the pods their DNS names. If empty, a new cluster uses SCOPE-members (SCOPE-pods with
+# `store: endpoints`), and an existing cluster keeps its Service. Set it to SCOPE-pods only if chart 1.0.0 installed the cluster with
+# `store: configmaps` and you render the chart without access to Kubernetes, as Argo CD does.
 podsService: ''
-# lease: the lock is a Lease, and EndpointSlices lead to the leader; the rest stays where `store` says. Empty: the lock is where the
-# rest is, but for a new cluster with `store: endpoints` on Kubernetes 1.33 and newer, where Endpoints are deprecated: it takes the Lease.
-# A running cluster changes over by `lease` and two times `helm upgrade`, each with a restart of all pods (docs/kubernetes.md).
+# With `lease`, the leader lock is a Lease, and EndpointSlices route clients to the leader. The other keys stay in `store`.
+# If empty, the leader lock is in `store` too. The exception is a new cluster with `store: endpoints` on Kubernetes 1.33 or later,
+# which uses a Lease because Endpoints are deprecated. To migrate a running cluster, set `lease` and run `helm upgrade` twice. Each
+# run restarts all pods (docs/kubernetes.md).
 leaderObject: ''
-# For what renders without a Kubernetes cluster (Argo CD): true during the first of these two steps, then false again.
+# If you render the chart without access to Kubernetes (Argo CD), set this to true for the first of those two upgrades only.
 changesOver: false
-# Talk to the API servers themselves instead of the `kubernetes` Service: a dead one costs less time. Needs a right in namespace
-# `default` (rbac.apiServers), and is off without it. Empty: false for a new cluster, and unchanged for an existing one.
+# Connect to the API servers directly instead of through the `kubernetes` Service, which shortens the delay if one of them fails.
+# This requires a permission in the namespace `default` (rbac.apiServers), and is disabled without it. If empty, a new cluster uses
+# false, and an existing cluster keeps its setting.
 bypassApiService: ''
-# Role labels; `master` where clients or Services still select that.
+# The values of the role label. Use `master` if your clients or Services still select that value.
 leaderLabelValue: primary
 standbyLeaderLabelValue: primary
 followerLabelValue: replica
 
 superuser: postgres
 replicationUser: standby
-# Who may change things over the REST API.
+# The username for restricted REST API requests.
 restapiUser: patroni
-# A user who may create databases and roles; empty: none.
+# An additional role that can create databases and roles. If empty, none is created.
 adminUser: ''
-# Passwords. Empty: 24 random characters, made once and kept, also by `helm uninstall`, as the volumes are. That needs a
-# Kubernetes cluster to ask; what renders without one (helm template, Argo CD) has to be given them, or better existingSecret.
+# If a password is empty, the chart generates 24 random characters once. Like the volumes, the passwords survive `helm uninstall`.
+# If you render the chart without access to Kubernetes (helm template, Argo CD), set the passwords or, preferably, existingSecret.
 passwords:
   superuser: ''
   replication: ''
   restapi: ''
   admin: ''
-# Or a Secret of yours with superuser-password, replication-password, restapi-password (and admin-password).
+# An existing Secret with the keys superuser-password, replication-password, restapi-password and, for adminUser, admin-password.
 existingSecret: ''
 
-# TLS of the REST API and of PostgreSQL. Members trust each other by it, so it must not expire unseen.
+# TLS for the REST API and PostgreSQL. Members verify each other with this certificate, so monitor its expiry.
 tls:
-  # Empty: chart; for a running cluster what it has, which was `none` in chart 1.0.0.
-  # chart: a certificate for 100 years, made once and kept like the passwords, in the Secret SCOPE-tls.
-  # secret: the Secret `secretName` of yours, with tls.crt, tls.key and ca.crt, for the name SCOPE.NAMESPACE.svc.
-  # cert-manager: a Certificate of `issuer`, which must be one that tells its CA (not ACME).
-  # none: neither of both speaks TLS.
+  # The source of the certificate. If empty, a new cluster uses chart, and an existing cluster keeps its setting (none in chart 1.0.0).
+  #   chart: The chart generates a certificate that is valid for 100 years, and keeps it in the Secret SCOPE-tls.
+  #   secret: The existing Secret `secretName` has tls.crt, tls.key and ca.crt, issued for the name SCOPE.NAMESPACE.svc.
+  #   cert-manager: `issuer` issues the certificate. The issuer must provide its CA certificate, which ACME issuers do not.
+  #   none: TLS is disabled.
   from: ''
   secretName: ''
   issuer:
@@ -79,51 +80,51 @@ tls:
     kind: Issuer
 
 storage:
-  # false: an emptyDir; what a pod holds goes with it.
+  # If false, the data is in an emptyDir volume, and is deleted with the pod.
   persistent: true
   size: 5Gi
-  # Empty: the cluster's default.
+  # If empty, the default StorageClass is used.
   className: ''
   accessModes: [ReadWriteOnce]
 
-# Archiving and backups with pgBackRest: docs/backups.md has the commands.
+# WAL archiving and backups with pgBackRest. See docs/backups.md.
 backups:
   enabled: false
-  # Where to: an S3-compatible store that speaks TLS, or a volume that all members can write to (ReadWriteMany).
+  # The repository: either S3-compatible object storage with TLS, or a ReadWriteMany volume (claimName).
   s3:
     bucket: ''
-    # Without https://.
+    # The host name, without https://.
     endpoint: ''
     region: us-east-1
-    # host: Amazon's way to name the bucket.
+    # Use host for Amazon S3. Most other services require path.
     uriStyle: path
   claimName: ''
-  # A Secret of yours with files *.conf in pgBackRest's own words: keys of the store, a phrase for encryption.
+  # An existing Secret with pgBackRest configuration files (*.conf), for the S3 keys and the encryption passphrase.
   existingSecret: ''
-  # In which hours of the day (UTC) backups begin: a full one every so many days, on the other days what has changed since.
+  # The hours (UTC) in which a backup can start. A full backup is taken every fullEveryDays, and a differential one on the other days.
   hours: [1, 2, 3, 4]
   fullEveryDays: 7
-  # How many full ones stay, each with what belongs to it.
+  # The number of full backups to keep, with their differential backups and WAL.
   keepFull: 2
-  # The cluster's name in the repository; default: NAMESPACE.SCOPE.
+  # The cluster's name in the repository. The default is NAMESPACE.SCOPE.
   stanza: ''
-  # A new cluster begins with the data of this one: its name in the repository, and a time with its zone ('2026-12-17 03:14:00+00');
-  # without a time it takes all there is.
+  # Bootstrap a new cluster from the backups of this stanza. For point-in-time recovery, set a time with its time zone, such as
+  # '2026-12-17 03:14:00+00'. Otherwise recovery continues to the end of the archive.
   restore:
     stanza: ''
     time: ''
-  # Other options of pgBackRest: process-max, archive-push-queue-max, …
+  # Other pgBackRest options, such as process-max and archive-push-queue-max.
   settings: {}
-  # Of the container that makes the backups; a limit keeps them from taking the primary's processor.
+  # The resources of the backup container. A CPU limit keeps backups from slowing down the primary.
   resources:
     requests:
       cpu: 50m
       memory: 64Mi
 
-# /dev/shm, for parallel queries.
+# The size of /dev/shm, which parallel queries use.
 sharedMemory: 256Mi
 
-# true: users, groups and seccomp are left to OpenShift's restricted or restricted-v2 SCC.
+# If true, OpenShift's restricted or restricted-v2 SCC assigns the user, the group and the seccomp profile.
 openshift: false
 user: 999
 group: 999
@@ -133,25 +134,25 @@ resources:
     cpu: 100m
     memory: 256Mi
 
-# More variables, as Kubernetes' env entries.
+# Additional environment variables, as Kubernetes env entries.
 env: []
-# Added to the pods, as Kubernetes writes them.
+# Additions to the pods, in the syntax of a Kubernetes pod spec.
 podAnnotations: {}
 podLabels: {}
 extraInitContainers: []
 extraContainers: []
 extraVolumes: []
-# Where the patroni container has them.
+# Additional volume mounts of the patroni container.
 extraVolumeMounts: []
 
 nodeSelector: {}
 tolerations: []
-# Empty: members avoid each other's nodes.
+# If empty, the members prefer to run on different nodes.
 affinity: {}
-# Members are counted by this chart: an entry without labelSelector means this cluster's.
+# An entry without a labelSelector selects this cluster's pods.
 topologySpreadConstraints: []
 priorityClassName: ''
-# How many members a drain of nodes may take away at once.
+# Limits the number of members that draining nodes can evict at the same time.
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
@@ -161,23 +162,23 @@ terminationGracePeriodSeconds: 120
 
 serviceAccount:
   create: true
-  # Default: the cluster's name.
+  # The default is the cluster's name.
   name: ''
 rbac:
   create: true
-  # With bypassApiService: a Role in namespace `default`, which takes an administrator of the whole cluster. false where
-  # deploy/kubernetes/api-servers.yaml has granted it to all.
+  # With bypassApiService, create a Role in the namespace `default`, which requires a cluster administrator. Set this to false if you
+  # have applied deploy/kubernetes/api-servers.yaml.
   apiServers: true
 service:
   type: ClusterIP
   port: 5432
   annotations: {}
 
-# PgBouncer beside each member, behind the Service SCOPE-pooler: it leads to the primary, and lets clients wait while that changes.
-# It pools transactions, so what belongs to a session (SET, LISTEN, advisory locks, prepared statements) is for the other Services.
+# Run PgBouncer in every pod, behind the Service SCOPE-pooler. It routes clients to the primary, and pauses them during a switchover.
+# It uses transaction pooling, so use the other Services for session state (SET, LISTEN, advisory locks, prepared statements).
 pgbouncer:
   enabled: false
-  # Of its own pgbouncer.ini, over the chart's (templates/_pgbouncer.tpl).
+  # Settings for pgbouncer.ini, which override the chart's (templates/_pgbouncer.tpl).
   settings: {}
   service:
     type: ClusterIP
@@ -187,24 +188,24 @@ pgbouncer:
       cpu: 50m
       memory: 64Mi
 
-# Who may connect. Members always reach each other; leaving the pods is not restricted.
+# Restricts incoming connections. Members can always reach each other, and outgoing connections are not restricted.
 networkPolicy:
   enabled: false
-  # Kubernetes' NetworkPolicyPeers. Clients of PostgreSQL; empty: everybody.
+  # The NetworkPolicyPeers that can connect to PostgreSQL. If empty, anyone can.
   clients: []
-  # Who reads metrics and may call the REST API; empty: only members (and the kubelet, which no policy keeps out).
+  # The NetworkPolicyPeers that can reach the REST API and its metrics. If empty, only the members and the kubelet can.
   monitoring: []
 
-# For the Prometheus operator.
+# Objects for the Prometheus operator.
 monitoring:
   podMonitor: false
-  # Alerts: docs/kubernetes-operations.md says what each means.
+  # Create the alerts that docs/why.md#alerts describes.
   rules: false
-  # Where a postgres_exporter of yours answers (extraContainers, cases/monitoring.yaml): its port's name. It is read too, and you are
-  # told when PostgreSQL can't archive.
+  # The port name of a postgres_exporter sidecar (see extraContainers and cases/monitoring.yaml). The PodMonitor scrapes that port
+  # too, which the alert PatroniArchivingFails requires.
   exporterPort: ''
   interval: 15s
-  # By which your Prometheus selects both.
+  # The labels by which your Prometheus selects the PodMonitor and the PrometheusRule.
   labels: {}
-  # A replica that is further behind is told of.
+  # The replay lag above which the alert PatroniReplicaBehind fires.
   lagBytes: 104857600

@@ -1,8 +1,8 @@
-# Rendered by scripts/render-charts from chart f0d089980ad2840d
+# Rendered by scripts/render-charts from chart 58b93ca53f38ffce
 ---
 # Source: patroni/templates/apply-dcs.yaml
-# Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
-# the cluster is there. Its pod has none of the cluster's labels, for it is no member.
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -70,7 +70,7 @@ spec:
           secretName: 'demo-settings'
 ---
 # Source: patroni/templates/policies.yaml
-# policy/v1 is there from Kubernetes 1.21 on, v1beta1 until 1.24.
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
 apiVersion: "policy/v1"
 kind: PodDisruptionBudget
 metadata:
@@ -110,7 +110,7 @@ metadata:
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
-  # delete and deletecollection: only for `patronictl remove`
+  # Only `patronictl remove` requires delete and deletecollection.
   verbs: [create, get, list, patch, update, watch, delete, deletecollection]
 - apiGroups: ['']
   resources: [pods]
@@ -137,8 +137,8 @@ subjects:
   name: "demo"
   namespace: "databases"
 ---
-# Where the API servers are stands in namespace default. Without this right the bypass is switched off by itself.
-# No namespace has a dot in its name, so the first one ends the namespace: no two releases share these objects.
+# The API servers' addresses are in the namespace default. Without this permission, the agent disables bypass_api_service.
+# A namespace cannot contain a dot, so these names are unique for each release.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -189,7 +189,7 @@ metadata:
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.2.0"
   annotations:
-    # The volumes stay after `helm uninstall`, and these are the passwords of the data on them.
+    # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
 type: Opaque
 stringData:
@@ -198,7 +198,7 @@ stringData:
   restapi-password: "a"
 ---
 # Source: patroni/templates/services.yaml
-# Writes go here.
+# Routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -215,7 +215,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Reads may go here.
+# Routes clients to the replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -238,7 +238,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Gives every pod a name of its own.
+# Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -264,7 +264,7 @@ spec:
     targetPort: 8008
     protocol: TCP
 ---
-# Keeps Kubernetes from collecting the Endpoints of this name, which hold the cluster's configuration.
+# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
 apiVersion: v1
 kind: Service
 metadata:
@@ -278,7 +278,7 @@ spec:
   clusterIP: None
 ---
 # Source: patroni/templates/settings.yaml
-# The entrypoint lays the *.yml of this Secret over the image's configuration, in the order of their names.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -296,8 +296,8 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: true
-  # For `patronictl edit-config --apply`. Without what is somebody's decision of the day: after a failover between two sites the
-  # values' standby_cluster would make a standby of the primary.
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":true}"
 ---
 # Source: patroni/templates/statefulset.yaml
@@ -313,7 +313,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: "demo-pods"
-  # After an outage of everything all members have to come up before one of them may lead.
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
   updateStrategy:
     type: "RollingUpdate"
@@ -327,7 +327,7 @@ spec:
         application: patroni
         cluster-name: "demo"
       annotations:
-        # Restarts the pods when `config` has changed. What all members share (`dcs`) needs no restart.
+        # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
     spec:
       serviceAccountName: "demo"
@@ -352,7 +352,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-      # The volume's mount point belongs to root: the data directory is one below it, which is ours, and private.
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
@@ -389,7 +389,7 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 3
           failureThreshold: 3
-        # A member that can't reach the API server yet has no REST API either.
+        # The REST API does not start until the member has reached the API server.
         startupProbe:
           httpGet:
             scheme: "HTTP"

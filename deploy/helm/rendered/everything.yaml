@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart f0d089980ad2840d
+# Rendered by scripts/render-charts from chart 58b93ca53f38ffce
 ---
 # Source: patroni/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
@@ -28,7 +28,7 @@ spec:
           key: ca.crt
       serverName: "batman.databases.svc"
 ---
-# What to do about each: docs/kubernetes-operations.md
+# Runbook: docs/why.md#alerts
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -44,62 +44,118 @@ spec:
   - name: patroni
     rules:
     - alert: PatroniNoPrimary
-      expr: sum(patroni_primary{namespace="databases",scope="batman"}) + sum(patroni_standby_leader{namespace="databases",scope="batman"}) == 0 or absent(patroni_primary{namespace="databases",scope="batman"})
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"}) == 0 or
+        absent(patroni_primary{namespace="databases",scope="batman"})
       for: 1m
       labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'batman has no primary, or none that can be asked'}
+      annotations: {summary: 'batman has no primary, or its primary is unreachable'}
     - alert: PatroniTwoPrimaries
-      expr: sum(patroni_primary{namespace="databases",scope="batman"}) > 1
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="batman"}) > 1
       for: 1m
       labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'More than one member of batman says that it is the primary'}
+      annotations: {summary: 'Split-brain: more than one member of batman reports that it is the primary'}
     - alert: PatroniFailsafe
-      expr: max(patroni_failsafe_mode_is_active{namespace="databases",scope="batman"}) == 1
+      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="batman"}) == 1
       for: 1m
       labels: {severity: critical, scope: "batman"}
-      annotations: {summary: 'The API server is away; batman takes writes only as long as all its members answer'}
+      annotations: {summary: 'batman is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
+    - alert: PatroniSilent
+      expr: up{container="patroni",namespace="databases",pod=~"batman-[0-9]+"} == 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
     - alert: PatroniStoreSilent
       expr: time() - patroni_dcs_last_seen{namespace="databases",scope="batman"} > 60
       for: 1m
-      labels: {severity: warning}
-      annotations: {summary: 'A member of batman does not reach the API server'}
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: '{{ $labels.name }} in batman cannot reach the DCS'}
+    - alert: PatroniNoSynchronousStandby
+      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="batman"} + patroni_quorum_standby{namespace="databases",scope="batman"}) == 0
+        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="batman"}
+      for: 2m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'batman has no synchronous standby: a failover can lose data, or commits block in strict mode'}
     - alert: PatroniWritesBlocked
       expr: patroni_writes_blocked{namespace="databases",scope="batman"} == 1
       for: 2m
-      labels: {severity: critical}
-      annotations: {summary: 'Writes of new clients to batman do not get through'}
-    - alert: PatroniMemberMissing
-      expr: (count(patroni_postgres_running{namespace="databases",scope="batman"} == 1) or vector(0)) < 5
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'New clients cannot write to batman'}
+    - alert: PatroniStopped
+      expr: patroni_postgres_running{namespace="databases",scope="batman"} == 0
       for: 10m
       labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'PostgreSQL runs on fewer than 5 members of batman'}
+      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in batman'}
+    - alert: PatroniMemberMissing
+      expr: (sum(patroni_postgres_running{namespace="databases",scope="batman"}) or vector(0))
+        < 5
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'PostgreSQL is not running on all members of batman'}
     - alert: PatroniReplicaNotStreaming
       expr: patroni_postgres_streaming{namespace="databases",scope="batman"} == 0 and patroni_replica{namespace="databases",scope="batman"} == 1
       for: 10m
-      labels: {severity: warning}
-      annotations: {summary: 'A replica of batman does not stream'}
-    - alert: PatroniReplicaBehind
-      expr: scalar(max(patroni_xlog_location{namespace="databases",scope="batman"})) - patroni_xlog_replayed_location{namespace="databases",scope="batman"} > 5 and patroni_replica{namespace="databases",scope="batman"} == 1
-      for: 5m
-      labels: {severity: warning}
-      annotations: {summary: 'A replica of batman is far behind its primary'}
-    - alert: PatroniChangesPrimaryOften
-      expr: max(patroni_postgres_timeline{namespace="databases",scope="batman"}) - max(patroni_postgres_timeline{namespace="databases",scope="batman"} offset 1h) > 2
       labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman has changed its primary more than twice in an hour'}
+      annotations: {summary: 'The replica {{ $labels.name }} in batman is not streaming'}
+    - alert: PatroniReplicaBehind
+      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="batman"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="batman"} > 5
+        and patroni_replica{namespace="databases",scope="batman"} == 1
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The replica {{ $labels.name }} in batman has high replay lag'}
+    - alert: PatroniChangesPrimaryOften
+      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="batman"} > 0
+        and patroni_primary{namespace="databases",scope="batman"} + patroni_standby_leader{namespace="databases",scope="batman"} > 0)[1h:15s]) > 2
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'batman has had more than two failovers or switchovers in an hour'}
+    - alert: PatroniArchivingFails
+      expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"batman-[0-9]+"}[5m]) > 0
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'WAL archiving is failing in batman, so WAL is filling the disk'}
     - alert: PatroniPaused
-      expr: max(patroni_is_paused{namespace="databases",scope="batman"}) == 1
+      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="batman"}) == 1
       for: 1h
       labels: {severity: warning, scope: "batman"}
-      annotations: {summary: 'batman is in maintenance mode: nobody takes over when its primary fails'}
+      annotations: {summary: 'batman is in maintenance mode, so automatic failover is disabled'}
     - alert: PatroniPendingRestart
       expr: patroni_pending_restart{namespace="databases",scope="batman"} == 1
       for: 1d
-      labels: {severity: info}
-      annotations: {summary: 'A setting of batman waits for a restart of PostgreSQL'}
+      labels: {severity: info, scope: "batman"}
+      annotations: {summary: 'A parameter change on {{ $labels.name }} in batman requires a PostgreSQL restart'}
+  - name: patroni-maintenance
+    rules:
+    - alert: PatroniEtcdNoQuorum
+      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="batman"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) == 0
+      for: 1m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The etcd cluster of batman has lost quorum, so no failover is possible'}
+    - alert: PatroniEtcdMemberDown
+      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="batman"} - patroni_etcd_healthy_voters{namespace="databases",scope="batman"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} < 300) > 0
+      for: 5m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'An etcd member of batman is unhealthy or unreachable'}
+    - alert: PatroniCertificateNotRenewed
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 110 * 86400
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in batman is overdue for renewal'}
+    - alert: PatroniCertificateExpiring
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="batman"}) - time() < 14 * 86400
+      for: 10m
+      labels: {severity: critical, scope: "batman"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in batman expires within 14 days'}
+    - alert: PatroniMaintenanceFailing
+      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="batman"} > 300
+        or patroni_maintenance_failing_jobs{namespace="databases",scope="batman"} > 0
+        or (patroni_version{namespace="databases",scope="batman"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="batman"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="batman"})
+      for: 10m
+      labels: {severity: warning, scope: "batman"}
+      annotations: {summary: 'patroni-care on {{ $labels.name }} in batman is stopped or failing'}
 ---
 # Source: patroni/templates/pgbouncer.yaml
-# Any member's PgBouncer leads to the primary.
+# Every member's PgBouncer routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -122,7 +178,7 @@ spec:
     protocol: TCP
 ---
 # Source: patroni/templates/policies.yaml
-# policy/v1 is there from Kubernetes 1.21 on, v1beta1 until 1.24.
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
 apiVersion: "policy/v1"
 kind: PodDisruptionBudget
 metadata:
@@ -155,7 +211,7 @@ spec:
       cluster-name: "batman"
   policyTypes: [Ingress]
   ingress:
-  # Members stream from each other, and ask each other when the API server is away.
+  # Members connect to each other for replication and for failsafe mode.
   - from:
     - podSelector:
         matchLabels:
@@ -183,7 +239,7 @@ metadata:
 rules:
 - apiGroups: ['']
   resources: ["endpoints"]
-  # delete and deletecollection: only for `patronictl remove`
+  # Only `patronictl remove` requires delete and deletecollection.
   verbs: [create, get, list, patch, update, watch, delete, deletecollection]
 - apiGroups: ['']
   resources: [pods]
@@ -211,7 +267,7 @@ subjects:
   namespace: "databases"
 ---
 # Source: patroni/templates/services.yaml
-# Writes go here.
+# Routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -230,7 +286,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Reads may go here.
+# Routes clients to the replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -253,7 +309,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Gives every pod a name of its own.
+# Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -279,7 +335,7 @@ spec:
     targetPort: 8008
     protocol: TCP
 ---
-# Keeps Kubernetes from collecting the Endpoints of this name, which hold the cluster's configuration.
+# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
 apiVersion: v1
 kind: Service
 metadata:
@@ -293,7 +349,7 @@ spec:
   clusterIP: None
 ---
 # Source: patroni/templates/settings.yaml
-# The entrypoint lays the *.yml of this Secret over the image's configuration, in the order of their names.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -320,8 +376,8 @@ stringData:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
       cafile: /etc/certificates/ca.crt
-    # With a certificate of its own a client checks who has signed the other one's. `insecure` leaves only the name out, which
-    # for members is an address that changes.
+    # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
+    # name check, because pod addresses change.
     ctl:
       insecure: true
       cacert: /etc/certificates/ca.crt
@@ -386,8 +442,8 @@ stringData:
       verify_client: optional
     watchdog:
       mode: "off"
-  # For `patronictl edit-config --apply`. Without what is somebody's decision of the day: after a failover between two sites the
-  # values' standby_cluster would make a standby of the primary.
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":false,\"postgresql\":{\"pg_hba\":[\"host all all all md5\"]}}"
 ---
 # Source: patroni/templates/statefulset.yaml
@@ -403,7 +459,7 @@ metadata:
 spec:
   replicas: 5
   serviceName: "batman-pods"
-  # After an outage of everything all members have to come up before one of them may lead.
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
   updateStrategy:
     type: "OnDelete"
@@ -418,7 +474,7 @@ spec:
         cluster-name: "batman"
         team: db
       annotations:
-        # Restarts the pods when `config` has changed. What all members share (`dcs`) needs no restart.
+        # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "bac2be3976a2e06d"
         patroni/pgbouncer: "918082774fae8544"
         prometheus.io/port: "8008"
@@ -461,7 +517,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-      # The volume's mount point belongs to root: the data directory is one below it, which is ours, and private.
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: "registry.example.org/db/patroni:17"
         imagePullPolicy: "Always"
@@ -505,7 +561,7 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 3
           failureThreshold: 3
-        # A member that can't reach the API server yet has no REST API either.
+        # The REST API does not start until the member has reached the API server.
         startupProbe:
           httpGet:
             scheme: "HTTPS"
@@ -675,7 +731,7 @@ spec:
       - name: certificates
         secret:
           secretName: "batman-tls"
-          # PostgreSQL refuses a key that everybody may read.
+          # PostgreSQL rejects a world-readable key.
           defaultMode: 0440
       - configMap:
           defaultMode: 493
@@ -721,7 +777,7 @@ spec:
   - '*.batman-pods.databases.svc.cluster.local'
   - '*.batman-pods.databases'
   - batman
-  # Members are each other's clients as well.
+  # Members also use the certificate as clients of each other.
   usages: [digital signature, key encipherment, server auth, client auth]
   issuerRef:
     name: "company"

@@ -1,4 +1,4 @@
-# Rendered by scripts/render-charts from chart f0d089980ad2840d
+# Rendered by scripts/render-charts from chart 58b93ca53f38ffce
 ---
 # Source: patroni/templates/rbac.yaml
 apiVersion: v1
@@ -23,7 +23,7 @@ metadata:
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
-  # delete and deletecollection: only for `patronictl remove`
+  # Only `patronictl remove` requires delete and deletecollection.
   verbs: [create, get, list, patch, update, watch, delete, deletecollection]
 - apiGroups: ['']
   resources: [pods]
@@ -58,7 +58,7 @@ metadata:
     app.kubernetes.io/managed-by: "Helm"
     helm.sh/chart: "patroni-3.2.0"
   annotations:
-    # The volumes stay after `helm uninstall`, and these are the passwords of the data on them.
+    # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
 type: Opaque
 stringData:
@@ -67,7 +67,7 @@ stringData:
   restapi-password: "postgres"
 ---
 # Source: patroni/templates/services.yaml
-# Writes go here.
+# Routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -88,7 +88,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Reads may go here.
+# Routes clients to the replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -111,7 +111,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Gives every pod a name of its own.
+# Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -138,7 +138,7 @@ spec:
     protocol: TCP
 ---
 # Source: patroni/templates/settings.yaml
-# The entrypoint lays the *.yml of this Secret over the image's configuration, in the order of their names.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -156,8 +156,8 @@ stringData:
     bootstrap:
       dcs:
         failsafe_mode: true
-  # For `patronictl edit-config --apply`. Without what is somebody's decision of the day: after a failover between two sites the
-  # values' standby_cluster would make a standby of the primary.
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":true}"
 ---
 # Source: patroni/templates/statefulset.yaml
@@ -173,7 +173,7 @@ metadata:
 spec:
   replicas: 1
   serviceName: "demo-members"
-  # After an outage of everything all members have to come up before one of them may lead.
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
   updateStrategy:
     type: "RollingUpdate"
@@ -187,7 +187,7 @@ spec:
         application: patroni
         cluster-name: "demo"
       annotations:
-        # Restarts the pods when `config` has changed. What all members share (`dcs`) needs no restart.
+        # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
     spec:
       serviceAccountName: "demo"
@@ -212,7 +212,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-      # The volume's mount point belongs to root: the data directory is one below it, which is ours, and private.
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
@@ -249,7 +249,7 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 3
           failureThreshold: 3
-        # A member that can't reach the API server yet has no REST API either.
+        # The REST API does not start until the member has reached the API server.
         startupProbe:
           httpGet:
             scheme: "HTTP"

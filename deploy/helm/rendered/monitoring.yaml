@@ -1,8 +1,8 @@
-# Rendered by scripts/render-charts from chart f0d089980ad2840d
+# Rendered by scripts/render-charts from chart 58b93ca53f38ffce
 ---
 # Source: patroni/templates/apply-dcs.yaml
-# Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
-# the cluster is there. Its pod has none of the cluster's labels, for it is no member.
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -99,7 +99,7 @@ spec:
   - port: "exporter"
     interval: "30s"
 ---
-# What to do about each: docs/kubernetes-operations.md
+# Runbook: docs/why.md#alerts
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -115,68 +115,118 @@ spec:
   - name: patroni
     rules:
     - alert: PatroniNoPrimary
-      expr: sum(patroni_primary{namespace="databases",scope="demo"}) + sum(patroni_standby_leader{namespace="databases",scope="demo"}) == 0 or absent(patroni_primary{namespace="databases",scope="demo"})
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"}) == 0 or
+        absent(patroni_primary{namespace="databases",scope="demo"})
       for: 1m
       labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'demo has no primary, or none that can be asked'}
+      annotations: {summary: 'demo has no primary, or its primary is unreachable'}
     - alert: PatroniTwoPrimaries
-      expr: sum(patroni_primary{namespace="databases",scope="demo"}) > 1
+      expr: sum by (scope) (patroni_primary{namespace="databases",scope="demo"}) > 1
       for: 1m
       labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'More than one member of demo says that it is the primary'}
+      annotations: {summary: 'Split-brain: more than one member of demo reports that it is the primary'}
     - alert: PatroniFailsafe
-      expr: max(patroni_failsafe_mode_is_active{namespace="databases",scope="demo"}) == 1
+      expr: max by (scope) (patroni_failsafe_mode_is_active{namespace="databases",scope="demo"}) == 1
       for: 1m
       labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'The API server is away; demo takes writes only as long as all its members answer'}
+      annotations: {summary: 'demo is in failsafe mode: the DCS is unreachable, and writes stop if any member becomes unreachable'}
+    - alert: PatroniSilent
+      expr: up{container="patroni",namespace="databases",pod=~"demo-[0-9]+"} == 0
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'The agent at {{ $labels.instance }} is unreachable'}
     - alert: PatroniStoreSilent
       expr: time() - patroni_dcs_last_seen{namespace="databases",scope="demo"} > 60
       for: 1m
-      labels: {severity: warning}
-      annotations: {summary: 'A member of demo does not reach the API server'}
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: '{{ $labels.name }} in demo cannot reach the DCS'}
+    - alert: PatroniNoSynchronousStandby
+      expr: sum by (scope) (patroni_sync_standby{namespace="databases",scope="demo"} + patroni_quorum_standby{namespace="databases",scope="demo"}) == 0
+        and on (scope) patroni_sealed_failover_possible{namespace="databases",scope="demo"}
+      for: 2m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'demo has no synchronous standby: a failover can lose data, or commits block in strict mode'}
     - alert: PatroniWritesBlocked
       expr: patroni_writes_blocked{namespace="databases",scope="demo"} == 1
       for: 2m
-      labels: {severity: critical}
-      annotations: {summary: 'Writes of new clients to demo do not get through'}
-    - alert: PatroniMemberMissing
-      expr: (count(patroni_postgres_running{namespace="databases",scope="demo"} == 1) or vector(0)) < 3
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'New clients cannot write to demo'}
+    - alert: PatroniStopped
+      expr: patroni_postgres_running{namespace="databases",scope="demo"} == 0
       for: 10m
       labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'PostgreSQL runs on fewer than 3 members of demo'}
+      annotations: {summary: 'PostgreSQL is not running on {{ $labels.name }} in demo'}
+    - alert: PatroniMemberMissing
+      expr: (sum(patroni_postgres_running{namespace="databases",scope="demo"}) or vector(0))
+        < 3
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'PostgreSQL is not running on all members of demo'}
     - alert: PatroniReplicaNotStreaming
       expr: patroni_postgres_streaming{namespace="databases",scope="demo"} == 0 and patroni_replica{namespace="databases",scope="demo"} == 1
       for: 10m
-      labels: {severity: warning}
-      annotations: {summary: 'A replica of demo does not stream'}
-    - alert: PatroniReplicaBehind
-      expr: scalar(max(patroni_xlog_location{namespace="databases",scope="demo"})) - patroni_xlog_replayed_location{namespace="databases",scope="demo"} > 1073741824 and patroni_replica{namespace="databases",scope="demo"} == 1
-      for: 5m
-      labels: {severity: warning}
-      annotations: {summary: 'A replica of demo is far behind its primary'}
-    - alert: PatroniChangesPrimaryOften
-      expr: max(patroni_postgres_timeline{namespace="databases",scope="demo"}) - max(patroni_postgres_timeline{namespace="databases",scope="demo"} offset 1h) > 2
       labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'demo has changed its primary more than twice in an hour'}
+      annotations: {summary: 'The replica {{ $labels.name }} in demo is not streaming'}
+    - alert: PatroniReplicaBehind
+      expr: max by (scope) (patroni_xlog_location{namespace="databases",scope="demo"}) - on (scope) group_right () patroni_xlog_replayed_location{namespace="databases",scope="demo"} > 1073741824
+        and patroni_replica{namespace="databases",scope="demo"} == 1
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'The replica {{ $labels.name }} in demo has high replay lag'}
+    - alert: PatroniChangesPrimaryOften
+      expr: changes(max by (scope) (patroni_postgres_timeline{namespace="databases",scope="demo"} > 0
+        and patroni_primary{namespace="databases",scope="demo"} + patroni_standby_leader{namespace="databases",scope="demo"} > 0)[1h:15s]) > 2
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'demo has had more than two failovers or switchovers in an hour'}
     - alert: PatroniArchivingFails
-      # An archive that can't be reached is tried again each minute.
       expr: increase(pg_stat_archiver_failed_count{namespace="databases",pod=~"demo-[0-9]+"}[5m]) > 0
       for: 10m
       labels: {severity: critical, scope: "demo"}
-      annotations: {summary: 'PostgreSQL of demo cannot archive its log, which fills the volume'}
+      annotations: {summary: 'WAL archiving is failing in demo, so WAL is filling the disk'}
     - alert: PatroniPaused
-      expr: max(patroni_is_paused{namespace="databases",scope="demo"}) == 1
+      expr: max by (scope) (patroni_is_paused{namespace="databases",scope="demo"}) == 1
       for: 1h
       labels: {severity: warning, scope: "demo"}
-      annotations: {summary: 'demo is in maintenance mode: nobody takes over when its primary fails'}
+      annotations: {summary: 'demo is in maintenance mode, so automatic failover is disabled'}
     - alert: PatroniPendingRestart
       expr: patroni_pending_restart{namespace="databases",scope="demo"} == 1
       for: 1d
-      labels: {severity: info}
-      annotations: {summary: 'A setting of demo waits for a restart of PostgreSQL'}
+      labels: {severity: info, scope: "demo"}
+      annotations: {summary: 'A parameter change on {{ $labels.name }} in demo requires a PostgreSQL restart'}
+  - name: patroni-maintenance
+    rules:
+    - alert: PatroniEtcdNoQuorum
+      expr: max by (scope) (patroni_etcd_has_quorum{namespace="databases",scope="demo"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} < 300) == 0
+      for: 1m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'The etcd cluster of demo has lost quorum, so no failover is possible'}
+    - alert: PatroniEtcdMemberDown
+      expr: max by (scope) (patroni_etcd_voters{namespace="databases",scope="demo"} - patroni_etcd_healthy_voters{namespace="databases",scope="demo"}
+        and time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} < 300) > 0
+      for: 5m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'An etcd member of demo is unhealthy or unreachable'}
+    - alert: PatroniCertificateNotRenewed
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="demo"}) - time() < 110 * 86400
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in demo is overdue for renewal'}
+    - alert: PatroniCertificateExpiring
+      expr: max by (scope, node) (patroni_certificate_expiry_timestamp_seconds{namespace="databases",scope="demo"}) - time() < 14 * 86400
+      for: 10m
+      labels: {severity: critical, scope: "demo"}
+      annotations: {summary: 'The certificate of {{ $labels.node }} in demo expires within 14 days'}
+    - alert: PatroniMaintenanceFailing
+      expr: max by (scope, name) (time() - patroni_maintenance_last_run_timestamp_seconds{namespace="databases",scope="demo"} > 300
+        or patroni_maintenance_failing_jobs{namespace="databases",scope="demo"} > 0
+        or (patroni_version{namespace="databases",scope="demo"} unless patroni_maintenance_failing_jobs{namespace="databases",scope="demo"}) and on (scope) patroni_maintenance_failing_jobs{namespace="databases",scope="demo"})
+      for: 10m
+      labels: {severity: warning, scope: "demo"}
+      annotations: {summary: 'patroni-care on {{ $labels.name }} in demo is stopped or failing'}
 ---
 # Source: patroni/templates/policies.yaml
-# policy/v1 is there from Kubernetes 1.21 on, v1beta1 until 1.24.
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
 apiVersion: "policy/v1"
 kind: PodDisruptionBudget
 metadata:
@@ -216,7 +266,7 @@ metadata:
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
-  # delete and deletecollection: only for `patronictl remove`
+  # Only `patronictl remove` requires delete and deletecollection.
   verbs: [create, get, list, patch, update, watch, delete, deletecollection]
 - apiGroups: ['']
   resources: [pods]
@@ -241,7 +291,7 @@ subjects:
   namespace: "databases"
 ---
 # Source: patroni/templates/services.yaml
-# Writes go here.
+# Routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -262,7 +312,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Reads may go here.
+# Routes clients to the replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -285,7 +335,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Gives every pod a name of its own.
+# Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -312,7 +362,7 @@ spec:
     protocol: TCP
 ---
 # Source: patroni/templates/settings.yaml
-# The entrypoint lays the *.yml of this Secret over the image's configuration, in the order of their names.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -334,8 +384,8 @@ stringData:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
       cafile: /etc/certificates/ca.crt
-    # With a certificate of its own a client checks who has signed the other one's. `insecure` leaves only the name out, which
-    # for members is an address that changes.
+    # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
+    # name check, because pod addresses change.
     ctl:
       insecure: true
       cacert: /etc/certificates/ca.crt
@@ -346,8 +396,8 @@ stringData:
         ssl: 'on'
         ssl_cert_file: /etc/certificates/tls.crt
         ssl_key_file: /etc/certificates/tls.key
-  # For `patronictl edit-config --apply`. Without what is somebody's decision of the day: after a failover between two sites the
-  # values' standby_cluster would make a standby of the primary.
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":true}"
 ---
 # Source: patroni/templates/statefulset.yaml
@@ -363,7 +413,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: "demo-members"
-  # After an outage of everything all members have to come up before one of them may lead.
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
   updateStrategy:
     type: "RollingUpdate"
@@ -377,7 +427,7 @@ spec:
         application: patroni
         cluster-name: "demo"
       annotations:
-        # Restarts the pods when `config` has changed. What all members share (`dcs`) needs no restart.
+        # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
     spec:
       serviceAccountName: "demo"
@@ -402,7 +452,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-      # The volume's mount point belongs to root: the data directory is one below it, which is ours, and private.
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
@@ -439,7 +489,7 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 3
           failureThreshold: 3
-        # A member that can't reach the API server yet has no REST API either.
+        # The REST API does not start until the member has reached the API server.
         startupProbe:
           httpGet:
             scheme: "HTTPS"
@@ -570,7 +620,7 @@ spec:
       - name: certificates
         secret:
           secretName: "demo-tls"
-          # PostgreSQL refuses a key that everybody may read.
+          # PostgreSQL rejects a world-readable key.
           defaultMode: 0440
   volumeClaimTemplates:
   - metadata:

@@ -1,2 +1,2 @@
-# Rendered by scripts/render-charts from chart f0d089980ad2840d
-# Refused: a restored cluster writes a history of its own, which must not mix with the old one's: install it under another name, or set backups.stanza
+# Rendered by scripts/render-charts from chart 58b93ca53f38ffce
+# Refused: a restored cluster cannot archive to the stanza that it is restored from. Install it under another name, or set backups.stanza

@@ -1,8 +1,8 @@
-# Rendered by scripts/render-charts from chart f0d089980ad2840d
+# Rendered by scripts/render-charts from chart 58b93ca53f38ffce
 ---
 # Source: patroni/templates/apply-dcs.yaml
-# Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
-# the cluster is there. Its pod has none of the cluster's labels, for it is no member.
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -70,7 +70,7 @@ spec:
           secretName: 'tenant-a-settings'
 ---
 # Source: patroni/templates/policies.yaml
-# policy/v1 is there from Kubernetes 1.21 on, v1beta1 until 1.24.
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
 apiVersion: "policy/v1"
 kind: PodDisruptionBudget
 metadata:
@@ -101,7 +101,7 @@ metadata:
 rules:
 - apiGroups: ['']
   resources: ["configmaps"]
-  # delete and deletecollection: only for `patronictl remove`
+  # Only `patronictl remove` requires delete and deletecollection.
   verbs: [create, get, list, patch, update, watch, delete, deletecollection]
 - apiGroups: ['']
   resources: [pods]
@@ -126,7 +126,7 @@ subjects:
   namespace: "databases"
 ---
 # Source: patroni/templates/services.yaml
-# Writes go here.
+# Routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -147,7 +147,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Reads may go here.
+# Routes clients to the replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -170,7 +170,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Gives every pod a name of its own.
+# Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -197,7 +197,7 @@ spec:
     protocol: TCP
 ---
 # Source: patroni/templates/settings.yaml
-# The entrypoint lays the *.yml of this Secret over the image's configuration, in the order of their names.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -219,8 +219,8 @@ stringData:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
       cafile: /etc/certificates/ca.crt
-    # With a certificate of its own a client checks who has signed the other one's. `insecure` leaves only the name out, which
-    # for members is an address that changes.
+    # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
+    # name check, because pod addresses change.
     ctl:
       insecure: true
       cacert: /etc/certificates/ca.crt
@@ -231,8 +231,8 @@ stringData:
         ssl: 'on'
         ssl_cert_file: /etc/certificates/tls.crt
         ssl_key_file: /etc/certificates/tls.key
-  # For `patronictl edit-config --apply`. Without what is somebody's decision of the day: after a failover between two sites the
-  # values' standby_cluster would make a standby of the primary.
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: "{\"failsafe_mode\":true}"
 ---
 # Source: patroni/templates/statefulset.yaml
@@ -248,7 +248,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: "tenant-a-members"
-  # After an outage of everything all members have to come up before one of them may lead.
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
   updateStrategy:
     type: "RollingUpdate"
@@ -262,7 +262,7 @@ spec:
         application: patroni
         cluster-name: "tenant-a"
       annotations:
-        # Restarts the pods when `config` has changed. What all members share (`dcs`) needs no restart.
+        # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: "44136fa355b3678a"
     spec:
       serviceAccountName: "databases"
@@ -287,7 +287,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       initContainers:
-      # The volume's mount point belongs to root: the data directory is one below it, which is ours, and private.
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: "patroni:latest"
         imagePullPolicy: "IfNotPresent"
@@ -324,7 +324,7 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 3
           failureThreshold: 3
-        # A member that can't reach the API server yet has no REST API either.
+        # The REST API does not start until the member has reached the API server.
         startupProbe:
           httpGet:
             scheme: "HTTPS"
@@ -433,7 +433,7 @@ spec:
       - name: certificates
         secret:
           secretName: "tenants-tls"
-          # PostgreSQL refuses a key that everybody may read.
+          # PostgreSQL rejects a world-readable key.
           defaultMode: 0440
   volumeClaimTemplates:
   - metadata:

@@ -8,7 +8,7 @@ metadata:
     iconClass: icon-postgresql
     openshift.io/display-name: Patroni PostgreSQL (Persistent)
     openshift.io/long-description: >-
-      A cluster of PostgreSQL servers that elects its primary by itself, with persistent storage.
+      A cluster of PostgreSQL servers with automatic failover, with persistent storage.
     tags: database,postgresql
 labels:
   template: patroni-pgsql-persistent
@@ -49,7 +49,7 @@ objects:
     - port: 5432
       protocol: TCP
       targetPort: 5432
-# The primary's Service under the name that it had before Patroni 4, for clients that know no other.
+# The primary's Service under its name from before Patroni 4, for existing clients.
 - apiVersion: v1
   kind: Service
   metadata:
@@ -86,7 +86,7 @@ objects:
     - port: 5432
       protocol: TCP
       targetPort: 5432
-# Gives every pod a name of its own.
+# Gives every pod a DNS name.
 - apiVersion: v1
   kind: Service
   metadata:
@@ -129,7 +129,7 @@ objects:
   spec:
     replicas: 3
     serviceName: ${APPLICATION_NAME}-pods
-    # After an outage of everything all members have to come up before one of them may lead.
+    # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
     podManagementPolicy: Parallel
     revisionHistoryLimit: 10
     updateStrategy:
@@ -145,9 +145,9 @@ objects:
           cluster-name: ${PATRONI_CLUSTER_NAME}
       spec:
         serviceAccountName: ${SERVICE_ACCOUNT}
-        # A primary hands over and stops cleanly in this time.
+        # The time that a primary has to perform a switchover and shut down cleanly.
         terminationGracePeriodSeconds: 120
-        # No runAsUser, no fsGroup, no seccompProfile: the restricted SCC chooses them.
+        # The restricted SCC assigns runAsUser, fsGroup and seccompProfile.
         securityContext: {}
         affinity:
           podAntiAffinity:
@@ -159,8 +159,8 @@ objects:
                   matchLabels:
                     application: ${APPLICATION_NAME}
                     cluster-name: ${PATRONI_CLUSTER_NAME}
-        # The volume's fsGroup makes directories group-writable, with which PostgreSQL does not start. patroni corrects
-        # that itself before each start; this does it before the first one, and makes the directory ours.
+        # fsGroup makes directories group-writable, which PostgreSQL rejects. The agent corrects the mode before every start.
+        # This container prepares the directory, with the right owner and mode, for the first start.
         initContainers:
         - name: fix-perms
           image: image-registry.openshift-image-registry.svc:5000/${NAMESPACE}/patroni:latest
@@ -283,7 +283,7 @@ objects:
           emptyDir: {}
         - name: tmp
           emptyDir: {}
-        # For parallel queries: a container gets 64 MiB else. It counts as the container's memory.
+        # Parallel queries need more than the default of 64 MiB. This volume counts towards the container's memory limit.
         - name: shm
           emptyDir:
             medium: Memory
@@ -312,11 +312,11 @@ objects:
     labels:
       application: ${APPLICATION_NAME}
       cluster-name: ${PATRONI_CLUSTER_NAME}
-  # No more than a project's administrator has, who could not grant it otherwise.
+  # A project administrator has all of these permissions, and can therefore grant them.
   rules:
   - apiGroups: ['']
     resources: [configmaps]
-    # delete and deletecollection: only for `patronictl remove`
+    # Only `patronictl remove` requires delete and deletecollection.
     verbs: [create, get, list, patch, update, watch, delete, deletecollection]
   - apiGroups: ['']
     resources: [pods]
@@ -338,27 +338,27 @@ objects:
 parameters:
 - name: APPLICATION_NAME
   displayName: Application Name
-  description: The name of the application, by which all objects are labelled.
+  description: The name of the application, which is used as a label on all objects.
   value: patroni-persistent
 - name: PATRONI_CLUSTER_NAME
   displayName: Cluster Name
-  description: The name of the cluster; its ConfigMaps are called so, with -config, -leader, -failover, -sync behind it.
+  description: The name of the cluster. Its ConfigMaps have this name with the suffixes -config, -leader, -failover and -sync.
   value: patroniocp
 - name: PATRONI_PRIMARY_SERVICE_NAME
   displayName: Primary service name
-  description: The Service that leads to the primary.
+  description: The Service that routes clients to the primary.
   value: patroni-persistent-primary
 - name: PATRONI_MASTER_SERVICE_NAME
   displayName: Primary service name before Patroni 4
-  description: A second Service that leads to the primary.
+  description: A second Service that routes clients to the primary.
   value: patroni-persistent-master
 - name: PATRONI_REPLICA_SERVICE_NAME
   displayName: Replica service name
-  description: The Service that leads to the replicas.
+  description: The Service that routes clients to the replicas.
   value: patroni-persistent-replica
 - name: MEMORY_LIMIT
   displayName: Memory Limit
-  description: How much memory a container may use.
+  description: The memory limit of each container.
   value: 512Mi
 - name: NAMESPACE
   displayName: ImageStream Namespace
@@ -366,36 +366,36 @@ parameters:
   value: openshift
 - name: PATRONI_SUPERUSER_USERNAME
   displayName: Superuser Username
-  description: The superuser that the cluster is made with.
+  description: The name of the PostgreSQL superuser.
   value: postgres
 - name: PATRONI_SUPERUSER_PASSWORD
   displayName: Superuser Password
-  description: Its password.
+  description: The password of the superuser.
   generate: expression
   from: '[a-zA-Z0-9]{24}'
 - name: PATRONI_REPLICATION_USERNAME
   displayName: Replication Username
-  description: The user that replicas stream with.
+  description: The name of the replication user.
   value: standby
 - name: PATRONI_REPLICATION_PASSWORD
   displayName: Replication Password
-  description: Its password.
+  description: The password of the replication user.
   generate: expression
   from: '[a-zA-Z0-9]{24}'
 - name: PATRONI_ADMIN_USERNAME
   displayName: Admin Username
-  description: A user who may create databases and roles; empty for none.
+  description: An additional role that can create databases and roles. If empty, none is created.
   value: admin
 - name: PATRONI_ADMIN_PASSWORD
   displayName: Admin Password
-  description: Its password.
+  description: The password of the additional role.
   generate: expression
   from: '[a-zA-Z0-9]{24}'
 - name: SERVICE_ACCOUNT
   displayName: Service Account
-  description: The ServiceAccount that the pods run as; it is made here.
+  description: The ServiceAccount that the template creates for the pods.
   value: patroni-persistent
 - name: PVC_SIZE
   displayName: Persistent Volume Size
-  description: How large a volume each member asks for.
+  description: The size of each member's volume.
   value: 5Gi

@@ -5,7 +5,7 @@
 {{- /* Up to chart 2.0.0 a longer name was cut, and a cluster that runs goes on with that. */ -}}
 {{- if ne $scope $cut -}}
 {{- if not (or (lookup "apps/v1" "StatefulSet" .Release.Namespace $cut) (lookup "v1" "Service" .Release.Namespace $cut)) -}}
-{{- printf "%s is too long for a cluster's name: set scope to one of at most 50 characters. Up to chart 2.0.0 it was cut: a running cluster goes on as %s" $scope $cut | fail -}}
+{{- printf "%s is too long for a cluster's name: set scope to one of at most 50 characters. Charts up to 2.0.0 truncated the name, so for an existing cluster set scope to %s" $scope $cut | fail -}}
 {{- end -}}
 {{- end -}}
 {{- $cut -}}
@@ -86,7 +86,7 @@ yes
 {{- else if include "patroni.isOnline" .root -}}
 {{- randAlphaNum 24 -}}
 {{- else -}}
-{{- printf "passwords.%s is empty, and rendering without a Kubernetes cluster (helm template, Argo CD, --dry-run=client) would make a new password each time, with which members can't log in: set existingSecret to the name of a Secret, or passwords.%s" .name .name | fail -}}
+{{- printf "passwords.%s is empty, and rendering without a Kubernetes cluster (helm template, Argo CD, --dry-run=client) would make a new password each time, with which members cannot authenticate: set existingSecret to the name of a Secret, or passwords.%s" .name .name | fail -}}
 {{- end -}}
 {{- end -}}
 

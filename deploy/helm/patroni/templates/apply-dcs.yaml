@@ -1,8 +1,8 @@
 {{- include "patroni.complete" . -}}
 {{- if .Values.applyDcs }}
 {{- $pod := include "patroni.applyDcsPod" . }}
-# Brings `dcs` to the running cluster. A Job can't be changed, so each that differs has a name of its own; it tries again until
-# the cluster is there. Its pod has none of the cluster's labels, for it is no member.
+# Applies `dcs` to the running cluster, and retries until the cluster exists. Jobs are immutable, so the name contains a hash of the
+# pod. The pod is not a member, and therefore has none of the cluster's labels.
 apiVersion: batch/v1
 kind: Job
 metadata:

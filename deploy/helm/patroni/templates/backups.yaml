@@ -3,16 +3,16 @@
 {{- if .enabled }}
 {{- $stanza := include "patroni.stanza" $ }}
 {{- if eq (empty .s3.bucket) (empty .claimName) }}
-{{- fail "backups need one place to go to: set either backups.s3.bucket or backups.claimName" }}
+{{- fail "backups require exactly one repository: set either backups.s3.bucket or backups.claimName" }}
 {{- end }}
 {{- if eq .restore.stanza $stanza }}
-{{- fail "a restored cluster writes a history of its own, which must not mix with the old one's: install it under another name, or set backups.stanza" }}
+{{- fail "a restored cluster cannot archive to the stanza that it is restored from. Install it under another name, or set backups.stanza" }}
 {{- end }}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace .claimName | default dict }}
 {{- if and .claimName $claim.spec (gt (int $.Values.replicas) 1) (not (has "ReadWriteMany" (dig "spec" "accessModes" list $claim))) }}
-{{- fail (printf "all members write to the volume %s, on whatever node they are, and it is not ReadWriteMany: take one that is, or backups.s3" .claimName) }}
+{{- fail (printf "the backup volume %s is not ReadWriteMany, but members on every node must write to it. Use a ReadWriteMany volume, or set backups.s3" .claimName) }}
 {{- end }}
-# pgBackRest reads this beside the *.conf of backups.existingSecret. ConfigMaps with these labels are patroni's own.
+# pgBackRest reads this in addition to backups.existingSecret. It is a Secret because the agent owns ConfigMaps with these labels.
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,6 +1,6 @@
 {{- include "patroni.complete" . -}}
 {{- if .Values.pgbouncer.enabled }}
-# Any member's PgBouncer leads to the primary.
+# Every member's PgBouncer routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:

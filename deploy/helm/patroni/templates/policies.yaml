@@ -1,7 +1,7 @@
 {{- include "patroni.complete" . -}}
 {{- $scope := include "patroni.scope" . }}
 {{- if .Values.podDisruptionBudget.enabled }}
-# policy/v1 is there from Kubernetes 1.21 on, v1beta1 until 1.24.
+# policy/v1 exists since Kubernetes 1.21, and policy/v1beta1 until 1.24.
 apiVersion: {{ .Capabilities.APIVersions.Has "policy/v1" | ternary "policy/v1" "policy/v1beta1" | quote }}
 kind: PodDisruptionBudget
 metadata:
@@ -24,7 +24,7 @@ spec:
     matchLabels: {{- include "patroni.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-  # Members stream from each other, and ask each other when the API server is away.
+  # Members connect to each other for replication and for failsafe mode.
   - from:
     - podSelector:
         matchLabels: {{- include "patroni.selector" . | nindent 10 }}

@@ -19,7 +19,7 @@ metadata:
 rules:
 - apiGroups: ['']
   resources: [{{ include "patroni.store" . | quote }}]
-  # delete and deletecollection: only for `patronictl remove`
+  # Only `patronictl remove` requires delete and deletecollection.
   verbs: [create, get, list, patch, update, watch, delete, deletecollection]
 - apiGroups: ['']
   resources: [pods]
@@ -64,8 +64,8 @@ subjects:
 {{- if and (eq (include "patroni.bypass" .) "true") .Values.rbac.apiServers }}
 {{- $there := printf "%s.%s.%s.api-servers" .Release.Namespace $account $name }}
 ---
-# Where the API servers are stands in namespace default. Without this right the bypass is switched off by itself.
-# No namespace has a dot in its name, so the first one ends the namespace: no two releases share these objects.
+# The API servers' addresses are in the namespace default. Without this permission, the agent disables bypass_api_service.
+# A namespace cannot contain a dot, so these names are unique for each release.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

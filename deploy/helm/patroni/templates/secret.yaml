@@ -6,7 +6,7 @@ metadata:
   name: {{ include "patroni.scope" . | quote }}
   labels: {{- include "patroni.labels" . | nindent 4 }}
   annotations:
-    # The volumes stay after `helm uninstall`, and these are the passwords of the data on them.
+    # The volumes survive `helm uninstall`, so their passwords must survive it too.
     helm.sh/resource-policy: keep
 type: Opaque
 stringData:

@@ -1,7 +1,7 @@
 {{- include "patroni.complete" . -}}
 {{- /* protocol is said everywhere: older API servers refuse a server-side apply without, as Helm 4 and Argo CD do it. */}}
 {{- $scope := include "patroni.scope" . }}
-# Writes go here.
+# Routes clients to the primary.
 apiVersion: v1
 kind: Service
 metadata:
@@ -22,7 +22,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Reads may go here.
+# Routes clients to the replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -39,7 +39,7 @@ spec:
     targetPort: 5432
     protocol: TCP
 ---
-# Gives every pod a name of its own.
+# Gives every pod a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -60,7 +60,7 @@ spec:
     protocol: TCP
 {{- if eq (include "patroni.store" .) "endpoints" }}
 ---
-# Keeps Kubernetes from collecting the Endpoints of this name, which hold the cluster's configuration.
+# Prevents garbage collection of the Endpoints of this name, which hold the dynamic configuration.
 apiVersion: v1
 kind: Service
 metadata:

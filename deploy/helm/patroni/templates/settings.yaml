@@ -1,6 +1,6 @@
 {{- include "patroni.complete" . -}}
 {{- $scope := include "patroni.scope" . }}
-# The entrypoint lays the *.yml of this Secret over the image's configuration, in the order of their names.
+# The *.yml files of this Secret override the image's configuration, in alphabetical order.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -17,8 +17,8 @@ stringData:
       certfile: /etc/certificates/tls.crt
       keyfile: /etc/certificates/tls.key
       cafile: /etc/certificates/ca.crt
-    # With a certificate of its own a client checks who has signed the other one's. `insecure` leaves only the name out, which
-    # for members is an address that changes.
+    # With a client certificate, the agent verifies the other member's certificate against the CA. `insecure` skips only the host
+    # name check, because pod addresses change.
     ctl:
       insecure: true
       cacert: /etc/certificates/ca.crt
@@ -40,6 +40,6 @@ stringData:
   2-values.yml: |
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  # For `patronictl edit-config --apply`. Without what is somebody's decision of the day: after a failover between two sites the
-  # values' standby_cluster would make a standby of the primary.
+  # The input of `patronictl edit-config --apply`. It omits `pause` and `standby_cluster`, which operators change at run time.
+  # After a site switchover, reapplying standby_cluster would demote the primary.
   dcs.json: {{ omit .Values.dcs "standby_cluster" "pause" | toJson | quote }}

@@ -6,7 +6,7 @@
 {{- $image := printf "%s:%s" .Values.image.repository .Values.image.tag }}
 {{- $existing := include "patroni.existing" . | fromJson }}
 {{- if and $existing.store (ne ($existing.store | default "") (include "patroni.store" .)) }}
-{{- fail "this cluster keeps its state elsewhere than `store` says, and members on both sides would not see each other: leave store out, and it stays where it is" }}
+{{- fail "cannot change `store` for a running cluster, because its members would no longer see each other. Remove `store` from the values to keep the current setting" }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -16,7 +16,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "patroni.podsService" . | quote }}
-  # After an outage of everything all members have to come up before one of them may lead.
+  # After a full outage, the pods must start in parallel, because the member that can become leader might be any of them.
   podManagementPolicy: Parallel
   updateStrategy:
     type: {{ .Values.updateStrategy | quote }}
@@ -28,7 +28,7 @@ spec:
         {{- include "patroni.selector" . | nindent 8 }}
         {{- with .Values.podLabels }}{{- toYaml . | nindent 8 }}{{- end }}
       annotations:
-        # Restarts the pods when `config` has changed. What all members share (`dcs`) needs no restart.
+        # Restarts the pods when `config` changes. A change to `dcs` requires no restart.
         patroni/config: {{ toYaml .Values.config | sha256sum | trunc 16 | quote }}
         {{- if .Values.pgbouncer.enabled }}
         patroni/pgbouncer: {{ include "patroni.pgbouncerSettings" . | sha256sum | trunc 16 | quote }}
@@ -70,7 +70,7 @@ spec:
       {{- end }}
       securityContext: {{- include "patroni.podSecurity" . | nindent 8 }}
       initContainers:
-      # The volume's mount point belongs to root: the data directory is one below it, which is ours, and private.
+      # The volume's mount point belongs to root, so the data directory is a private subdirectory.
       - name: data-directory
         image: {{ $image | quote }}
         imagePullPolicy: {{ .Values.image.pullPolicy | quote }}
@@ -100,7 +100,7 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 3
           failureThreshold: 3
-        # A member that can't reach the API server yet has no REST API either.
+        # The REST API does not start until the member has reached the API server.
         startupProbe:
           httpGet:
             scheme: {{ $scheme | quote }}
@@ -227,7 +227,7 @@ spec:
       - name: certificates
         secret:
           secretName: {{ include "patroni.certificates" . | quote }}
-          # PostgreSQL refuses a key that everybody may read.
+          # PostgreSQL rejects a world-readable key.
           defaultMode: 0440
       {{- end }}
       {{- if .Values.backups.enabled }}{{- include "patroni.backupVolumes" . | nindent 6 }}{{- end }}

@@ -8,7 +8,7 @@ metadata:
   name: {{ $name | quote }}
   labels: {{- include "patroni.labels" . | nindent 4 }}
   annotations:
-    # A cluster that is installed again over its volumes goes on with it, and so do clients that know the CA.
+    # Kept, so that clients still trust a cluster that is reinstalled on its existing volumes.
     helm.sh/resource-policy: keep
 type: kubernetes.io/tls
 data:
@@ -33,7 +33,7 @@ metadata:
 spec:
   secretName: {{ $name | quote }}
   dnsNames: {{- toYaml $hosts | nindent 2 }}
-  # Members are each other's clients as well.
+  # Members also use the certificate as clients of each other.
   usages: [digital signature, key encipherment, server auth, client auth]
   issuerRef:
     name: {{ required "tls.from is cert-manager: set tls.issuer.name" .Values.tls.issuer.name | quote }}
