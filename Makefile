@@ -129,7 +129,7 @@ test-kubernetes: build-tests ## contract and clusters on a real API server (root
 coverage: ## line coverage of the decisions by the core's tests, file by file; fails below 95 %
 	SWIFT="$(SWIFT)" scripts/coverage
 
-demo: install-dependencies ## a cluster that loses its primary (DCS=etcd3: on etcd; ONCE=1: end after the show)
+demo: install-dependencies ## show a failover (SYNC=off: asynchronous replication; DCS=etcd3: on etcd; ONCE=1: exit afterwards)
 	@scripts/demo
 
 format: ## rewrite the sources in the project's format
@@ -144,7 +144,8 @@ image: release ## the container image `patroni`, from dist/ (IMAGE_BUILDER=podma
 	$(IMAGE_BUILDER) build -f deploy/image/Containerfile --target final-prebuilt \
 	    --build-arg REVISION=$$(git rev-parse HEAD) -t patroni .
 
-charts: ## render the Helm chart for the tests (needs helm, or pip install helm-python-sdk)
+charts: ## update the chart's alert rules and render it for the tests (needs helm, or pip install helm-python-sdk)
+	scripts/chart-alerts
 	scripts/render-charts
 
 conformance: release ## Patroni's acceptance suite against dist/ on every store (root; docs/dev/conformance.md)
