@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// One member's configuration. ``ConfigurationLoader`` makes it; every value here has passed its check.
 package struct AgentConfiguration: Sendable, Equatable {
@@ -38,7 +39,7 @@ package struct AgentConfiguration: Sendable, Equatable {
         self.restAPI = restAPI
         self.postgres = postgres
         self.store = store
-        flightRecord = FlightRecordSettings(path: postgres.dataDirectory + FlightRecordSettings.suffix)
+        flightRecord = FlightRecordSettings(path: postgres.dataDirectory.appendingSuffix(FlightRecordSettings.suffix))
     }
 }
 
@@ -53,7 +54,7 @@ package enum FencerMode: String, Sendable, Equatable {
 package struct FlightRecordSettings: Sendable, Equatable {
     package var isEnabled = true
     /// Default: beside the log file, else beside the data directory, so that a new copy of the data doesn't remove it.
-    package var path: String
+    package var path: FilePath
     /// In bytes. One older file is kept besides.
     package var size = 10_000_000
 
@@ -114,12 +115,12 @@ package struct Credentials: Sendable, Equatable {
 
 /// A certificate with its key, as files.
 package struct TLSIdentity: Sendable, Equatable {
-    package var certificateFile: String
+    package var certificateFile: FilePath
     /// Nil: the key is in the certificate's file.
-    package var keyFile: String?
+    package var keyFile: FilePath?
     package var keyPassword: String?
 
-    package init(certificateFile: String, keyFile: String? = nil, keyPassword: String? = nil) {
+    package init(certificateFile: FilePath, keyFile: FilePath? = nil, keyPassword: String? = nil) {
         self.certificateFile = certificateFile
         self.keyFile = keyFile
         self.keyPassword = keyPassword
@@ -141,7 +142,7 @@ package struct ServerTLSSettings: Sendable, Equatable {
     package enum ClientVerification: String, Sendable, Equatable { case none, optional, required }
 
     package var identity: TLSIdentity
-    package var clientAuthorities: String?
+    package var clientAuthorities: FilePath?
     package var verifyClient = ClientVerification.none
     package var ciphers: String?
 
@@ -151,7 +152,7 @@ package struct ServerTLSSettings: Sendable, Equatable {
 /// TLS settings of the agent as a client: for members' REST APIs and for stores.
 package struct ClientTLSSettings: Sendable, Equatable {
     /// CA bundle; nil: the system's.
-    package var authorities: String?
+    package var authorities: FilePath?
     package var identity: TLSIdentity?
     /// The CA bundle's text where there is no file (a kubeconfig's `certificate-authority-data`); it wins over the file.
     package var authoritiesText: [UInt8]?
@@ -180,16 +181,16 @@ package struct PostgresSettings: Sendable, Equatable {
     package var port: Int
     package var connectAddress: Endpoint
     package var proxyAddress: Endpoint?
-    package var dataDirectory: String
+    package var dataDirectory: FilePath
     /// Default: the data directory.
-    package var configDirectory: String
+    package var configDirectory: FilePath
     package var configBaseName = "postgresql"
     /// Empty: programs are looked up in PATH.
-    package var binDirectory = ""
+    package var binDirectory: FilePath = ""
     /// Custom program names, `pg_ctl` → `pg_ctl15`.
     package var programNames: [String: String] = [:]
     /// Default `~/pgpass`.
-    package var passfile: String
+    package var passfile: FilePath
     package var database = "postgres"
     package var superuser = PostgresUser()
     package var replication = PostgresUser()
@@ -204,7 +205,7 @@ package struct PostgresSettings: Sendable, Equatable {
     /// Nil: pg_hba.conf is not changed.
     package var hba: [String]?
     package var ident: [String]?
-    package var customConfigurationFile: String?
+    package var customConfigurationFile: FilePath?
     package var recoveryConfiguration: JSONObject = [:]
     package var usesUnixSocket = false
     package var usesUnixSocketForReplication = false
@@ -222,7 +223,7 @@ package struct PostgresSettings: Sendable, Equatable {
     package var lostWAL = LostWALSettings()
 
     package init(
-        listenAddresses: String, port: Int, connectAddress: Endpoint, dataDirectory: String, passfile: String
+        listenAddresses: String, port: Int, connectAddress: Endpoint, dataDirectory: FilePath, passfile: FilePath
     ) {
         self.listenAddresses = listenAddresses
         self.port = port
@@ -236,7 +237,7 @@ package struct PostgresSettings: Sendable, Equatable {
 /// `postgresql.lost_wal`: what is kept of WAL that the cluster does not have.
 package struct LostWALSettings: Sendable, Equatable {
     /// Nil: beside the data directory.
-    package var directory: String?
+    package var directory: FilePath?
     /// In bytes, all together; 0: only what it tells is kept.
     package var size = 1 << 30
     package var days = 30
@@ -330,8 +331,8 @@ package struct ServiceDomain: Sendable, Equatable {
 
 /// `embedded`: one SQLite file shared by the members on one machine.
 package struct EmbeddedStoreSettings: Sendable, Equatable {
-    package var path: String
-    package init(path: String) { self.path = path }
+    package var path: FilePath
+    package init(path: FilePath) { self.path = path }
 }
 
 /// `log` (CFG-053 to CFG-065).

@@ -1,6 +1,7 @@
 // The `consul` section (CFG-145 to CFG-157).
 
 import PatroniClusterModel
+import SystemPackage
 
 /// How to reach Consul, and how this member is registered there.
 package struct ConsulSettings: Sendable, Equatable {
@@ -43,7 +44,7 @@ extension ConsulSettings {
         datacenter = reader.nonEmpty("consul.dc")
         consistency = reader.text("consul.consistency").flatMap { Consistency(rawValue: $0.lowercased()) } ?? .default
         checks = reader.list("consul.checks") ?? []
-        tls.authorities = reader.nonEmpty("consul.cacert")
+        tls.authorities = reader.path("consul.cacert")
         // A configured authority means that the server's certificate is to be checked (CFG-149).
         tls.verifiesServer = reader.flag("consul.verify") || tls.authorities != nil
         tls.identity = reader.identity("consul.cert", key: "consul.key")

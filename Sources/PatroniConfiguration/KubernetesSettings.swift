@@ -1,6 +1,7 @@
 // `kubernetes`: the API server as the store (CFG-165 to CFG-180).
 
 import PatroniSupport
+import SystemPackage
 
 /// The settings of Kubernetes as the store.
 package struct KubernetesSettings: Sendable, Equatable {
@@ -36,7 +37,7 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var ports = [Port()]
     package var bypassesService = false
     /// Nil: the service account's CA bundle.
-    package var authorities: String?
+    package var authorities: FilePath?
     package var retriableStatuses: Set<Int> = [500, 503, 504]
 
     package init(labels: [KubernetesLabel]) { self.labels = labels }
@@ -78,7 +79,7 @@ extension KubernetesSettings {
         olderLock = text("migrate_lock_from").flatMap { OlderLock(rawValue: $0.lowercased()) }
         podIP = text("pod_ip")
         bypassesService = reader.flag("kubernetes.bypass_api_service")
-        authorities = text("cacert")
+        authorities = text("cacert").map { FilePath($0) }
         for code in reader.list("kubernetes.retriable_http_codes") ?? [] {
             guard let number = Int(code) else {
                 throw ConfigurationError(

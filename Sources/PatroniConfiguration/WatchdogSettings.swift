@@ -1,5 +1,7 @@
 // `watchdog`: the device that resets the machine when a primary outlives its lease (CFG-189 to CFG-192).
 
+import SystemPackage
+
 /// Which device, its timeout, and whether this member may lead without it.
 package struct WatchdogSettings: Sendable, Equatable {
     package enum Mode: String, Sendable, Equatable {
@@ -16,7 +18,7 @@ package struct WatchdogSettings: Sendable, Equatable {
     }
 
     package var mode = Mode.automatic
-    package var device = "/dev/watchdog"
+    package var device: FilePath = "/dev/watchdog"
     /// In seconds. Nil: the device's timeout is half of `ttl`.
     package var safetyMargin: Int? = 5
     package var driver = Driver.linux
@@ -34,7 +36,7 @@ package struct WatchdogSettings: Sendable, Equatable {
         case "off", "disable", "disabled", "false": mode = .off
         default: (mode, unknownMode) = (.off, word)
         }
-        device = reader.nonEmpty("watchdog.device") ?? device
+        device = reader.path("watchdog.device") ?? device
         let margin = reader.whole("watchdog.safety_margin") ?? 5
         safetyMargin = margin < 0 ? nil : margin
         switch reader.text("watchdog.driver") {

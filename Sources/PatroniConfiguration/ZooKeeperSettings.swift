@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 
 /// How to reach ZooKeeper, and the access rights on the keys written there.
 package struct ZooKeeperSettings: Sendable, Equatable {
@@ -90,7 +91,7 @@ extension ZooKeeperSettings {
 
     private static func tls(_ reader: TreeReader, _ section: String) -> ClientTLSSettings {
         var tls = ClientTLSSettings()
-        tls.authorities = reader.nonEmpty("\(section).cacert")
+        tls.authorities = reader.path("\(section).cacert")
         tls.verifiesServer = reader.flag("\(section).verify")
         // Patroni checks the certificate's authority, not the name in it.
         tls.verifiesHostname = false

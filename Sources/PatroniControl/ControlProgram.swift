@@ -11,7 +11,7 @@ import SystemPackage
 package enum ControlProgram {
     /// Packages install it as a link to `patroni`: both are nearly the same code. A copy may have a version behind its name.
     package static func isMeant(by path: String?) -> Bool {
-        path?.split(separator: "/").last?.hasPrefix("patronictl") == true
+        FilePath(path ?? "").fileName.hasPrefix("patronictl")
     }
 
     /// ``main()`` for a process that has not begun any task.
@@ -35,7 +35,7 @@ package enum ControlProgram {
     /// Everything but the process around it. Returns the exit code (CTL-012).
     static func run(
         _ arguments: [String], environment: [String: String], terminal: any Terminal, bootstrapsLog: Bool = false,
-        systemDirectory: String = "/etc/patroni"
+        systemDirectory: FilePath = "/etc/patroni"
     ) async -> Int32 {
         let command: any ControlCommand
         switch parse(arguments, terminal) {
@@ -102,10 +102,10 @@ package enum ControlProgram {
     }
 
     private static func configuration(
-        _ options: Patronictl, _ environment: [String: String], _ systemDirectory: String, _ logger: Logger
+        _ options: Patronictl, _ environment: [String: String], _ systemDirectory: FilePath, _ logger: Logger
     ) throws(ControlError) -> ControlConfiguration {
         let named = options.configFile ?? environment["PATRONICTL_CONFIG_FILE"]
-        let path = named ?? defaultFile(environment)
+        let path = named ?? defaultFile(environment).string
         if access(path, R_OK) != 0, named != nil {
             throw .failed(
                 "Provided config file \(path) not existing or no read rights."
@@ -114,10 +114,10 @@ package enum ControlProgram {
         let url = options.storeURL ?? environment["DCS_URL"]
         var local = try load(path, environment)
         let hasOwnConfiguration =
-            FileReading.exists(path) || url != nil || environment["PATRONI_CONFIGURATION"]?.isEmpty == false
+            FileReading.exists(FilePath(path)) || url != nil || environment["PATRONI_CONFIGURATION"]?.isEmpty == false
             || StoreSettings.isConfigured(in: local.values)
         if !hasOwnConfiguration, try holdsConfiguration(systemDirectory) {
-            local = try load(systemDirectory, environment)
+            local = try load(systemDirectory.string, environment)
         }
         for warning in local.warnings { logger.warning("\(warning)") }
         var tree = local.values
@@ -135,10 +135,10 @@ package enum ControlProgram {
     }
 
     /// False if the directory is missing or has no YAML file. Throws if this user cannot read it.
-    private static func holdsConfiguration(_ directory: String) throws(ControlError) -> Bool {
+    private static func holdsConfiguration(_ directory: FilePath) throws(ControlError) -> Bool {
         guard FileReading.exists(directory) else { return false }
         let names = (try? FileReading.names(in: directory))?.filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
-        guard let names, names.allSatisfy({ access(FilePath(directory).appending($0).string, R_OK) == 0 }) else {
+        guard let names, names.allSatisfy({ access(directory.appending($0).string, R_OK) == 0 }) else {
             throw .failed(
                 "could not read the configuration in \"\(directory)\"\n"
                     + "HINT: Run patronictl as root or postgres, or specify a configuration file with -c.")
@@ -146,8 +146,9 @@ package enum ControlProgram {
         return !names.isEmpty
     }
 
-    private static func defaultFile(_ environment: [String: String]) -> String {
+    private static func defaultFile(_ environment: [String: String]) -> FilePath {
+        // An empty variable names the root directory.
         let folder = environment["XDG_CONFIG_HOME"] ?? (environment["HOME"] ?? "~") + "/.config"
-        return folder + "/patroni/patronictl.yaml"
+        return FilePath(folder.isEmpty ? "/" : folder).appending("patroni/patronictl.yaml")
     }
 }

@@ -3,12 +3,13 @@
 import NIOSSL
 import PatroniConfiguration
 import PatroniSupport
+import SystemPackage
 
 /// A certificate of ours that has expired, or soon will.
 package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     /// The setting that names the file.
     package var setting: String
-    package var file: String
+    package var file: FilePath
     package var isOver: Bool
     var reason: String
 
@@ -19,7 +20,7 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     package static func find(in local: AgentConfiguration, at now: WallTime) -> [CertificateProblem] {
         var found: [CertificateProblem] = []
         for (setting, file, isBundle) in files(local) where !found.contains(where: { $0.file == file }) {
-            guard let all = try? NIOSSLCertificate.fromPEMFile(file) else { continue }
+            guard let all = try? NIOSSLCertificate.fromPEMFile(file.string) else { continue }
             // A bundle of authorities may hold expired ones that are not needed any more.
             let life =
                 isBundle ? all.map(CertificateLife.init).max { $0.end < $1.end } : all.first.map(CertificateLife.init)
@@ -30,8 +31,8 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
         return found
     }
 
-    private static func files(_ local: AgentConfiguration) -> [(setting: String, file: String, isBundle: Bool)] {
-        var files: [(String, String?, Bool)] = [
+    private static func files(_ local: AgentConfiguration) -> [(setting: String, file: FilePath, isBundle: Bool)] {
+        var files: [(String, FilePath?, Bool)] = [
             ("restapi.certfile", local.restAPI.tls?.identity.certificateFile, false),
             ("restapi.cafile", local.restAPI.tls?.clientAuthorities, true),
             ("ctl.certfile", local.control.tls.identity?.certificateFile, false),

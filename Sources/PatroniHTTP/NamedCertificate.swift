@@ -2,6 +2,7 @@
 
 import NIOSSL
 import PatroniConfiguration
+import SystemPackage
 
 /// Where etcd checks certificates and has logins on, it refuses every request of its third API over HTTP with such a certificate,
 /// even one with a valid login.
@@ -10,7 +11,8 @@ package enum NamedCertificate {
     package static func warning(_ store: StoreSettings) -> String? {
         guard case .etcd3(let settings) = store, settings.credentials != nil,
             let file = settings.tls.identity?.certificateFile,
-            let certificate = try? NIOSSLCertificate.fromPEMFile(file).first, let name = commonName(of: certificate)
+            let certificate = try? NIOSSLCertificate.fromPEMFile(file.string).first,
+            let name = commonName(of: certificate)
         else { return nil }
         return
             "etcd3.cert: the certificate in \(file) has the common name \(name): where etcd checks certificates"

@@ -2,6 +2,7 @@
 
 import NIOSSL
 import PatroniConfiguration
+import SystemPackage
 
 /// A certificate or key that can't be used; the sentence names the file.
 struct TLSFileError: Error {
@@ -10,9 +11,9 @@ struct TLSFileError: Error {
 
 enum TLSFiles {
     /// `what` names the file for the operator: the setting, or "client certificate".
-    static func certificates(_ file: String, _ what: String) throws(TLSFileError) -> [NIOSSLCertificate] {
+    static func certificates(_ file: FilePath, _ what: String) throws(TLSFileError) -> [NIOSSLCertificate] {
         do {
-            let found = try NIOSSLCertificate.fromPEMFile(file)
+            let found = try NIOSSLCertificate.fromPEMFile(file.string)
             if !found.isEmpty { return found }
         } catch {
             throw TLSFileError(explanation: "\(what) \(file) can't be read: it must be a readable PEM file (\(error))")
@@ -33,8 +34,10 @@ enum TLSFiles {
     static func key(_ identity: TLSIdentity, _ what: String) throws(TLSFileError) -> NIOSSLPrivateKey {
         let file = identity.keyFile ?? identity.certificateFile
         do {
-            guard let password = identity.keyPassword else { return try NIOSSLPrivateKey(file: file, format: .pem) }
-            return try NIOSSLPrivateKey(file: file, format: .pem) { provide in provide(Array(password.utf8)) }
+            guard let password = identity.keyPassword else {
+                return try NIOSSLPrivateKey(file: file.string, format: .pem)
+            }
+            return try NIOSSLPrivateKey(file: file.string, format: .pem) { provide in provide(Array(password.utf8)) }
         } catch {
             throw TLSFileError(
                 explanation:

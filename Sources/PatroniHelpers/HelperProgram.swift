@@ -4,6 +4,7 @@ import ArgumentParser
 import Glibc
 import Logging
 import PatroniPlatform
+import SystemPackage
 
 /// The program that `patroni` becomes when it is started by one of these names (TOOL-004 to TOOL-006).
 package enum HelperProgram: String, Sendable, CaseIterable {
@@ -13,7 +14,7 @@ package enum HelperProgram: String, Sendable, CaseIterable {
 
     /// Recognizes the program by the path that the process was started with.
     package init?(startedAs path: String?) {
-        guard let name = path?.split(separator: "/").last else { return nil }
+        guard let name = path.map({ FilePath($0).fileName }) else { return nil }
         self.init(rawValue: String(name))
     }
 

@@ -34,40 +34,40 @@ struct CarriedFiles: Sendable {
 
     /// Can be repeated. Symbolic links are re-created and never written through.
     func copy() throws(FileError) {
-        for name in Self.generated { try DurableFile.remove(new.appending(name).string) }
-        for name in try FileReading.names(in: old.string)
+        for name in Self.generated { try DurableFile.remove(new.appending(name)) }
+        for name in try FileReading.names(in: old)
         where !Self.serverDirectories.contains(name) && !Self.state.contains(name) && !name.hasPrefix(".s.PGSQL.") {
-            try FileTree.remove(new.appending(name).string)
+            try FileTree.remove(new.appending(name))
             try copy(old.appending(name), to: new.appending(name))
         }
-        try DurableFile.syncDirectory(new.string)
+        try DurableFile.syncDirectory(new)
     }
 
     private func copy(_ source: FilePath, to target: FilePath) throws(FileError) {
-        if let destination = FileReading.link(source.string) {
-            if symlink(destination, target.string) != 0 { throw FileError("create the link", target.string, .last) }
+        if let destination = FileReading.linkText(source) {
+            if symlink(destination, target.string) != 0 { throw FileError("create the link", target, .last) }
             return
         }
-        guard let owner = try FileOwnership.of(source.string) else { return }
+        guard let owner = try FileOwnership.of(source) else { return }
         // PostgreSQL accepts a private key with group access only if root owns it.
         let mode = owner.user == Machine.userID ? owner.mode : owner.mode & 0o700
-        switch try FileReading.kind(source.string) {
+        switch try FileReading.kind(source) {
         case .directory:
-            try FileTree.create(target.string)
-            for name in logDirectories.contains(source) ? [] : try FileReading.names(in: source.string) {
+            try FileTree.create(target)
+            for name in logDirectories.contains(source) ? [] : try FileReading.names(in: source) {
                 try copy(source.appending(name), to: target.appending(name))
             }
-            try FileOwnership.setMode(mode | 0o700, of: target.string)
-            try DurableFile.syncDirectory(target.string)
+            try FileOwnership.setMode(mode | 0o700, of: target)
+            try DurableFile.syncDirectory(target)
         case .file:
             if Self.size(of: source) > Self.copyLimit, link(source.string, target.string) == 0 { return }
             do throws(FileError) {
-                try FileCopy.make(target.string, from: source.string, first: .max)
-            } catch  where error.isNotFound && error.path == source.string {
+                try FileCopy.make(target, from: source, first: .max)
+            } catch  where error.isNotFound && error.path == source {
                 // A temporary file of the running server or the agent.
                 return
             }
-            try FileOwnership.setMode(mode, of: target.string)
+            try FileOwnership.setMode(mode, of: target)
         case .link, .other, nil: return
         }
     }
@@ -77,6 +77,6 @@ struct CarriedFiles: Sendable {
         var status = stat()
         guard lstat(path.string, &status) == 0 else { return 0 }
         guard status.st_mode & S_IFMT == S_IFDIR else { return UInt64(status.st_size) }
-        return ((try? FileReading.names(in: path.string)) ?? []).reduce(0) { $0 + size(of: path.appending($1)) }
+        return ((try? FileReading.names(in: path)) ?? []).reduce(0) { $0 + size(of: path.appending($1)) }
     }
 }

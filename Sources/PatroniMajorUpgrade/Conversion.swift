@@ -23,7 +23,7 @@ struct UpgradeSubject: Sendable {
         in workspace: UpgradeWorkspace, by deadline: Moment
     ) async throws(JobFailure) {
         let data = configuration.layout.data
-        let mode = try await withFiles { () throws(FileError) in try FileOwnership.of(data.string)?.mode ?? 0 }
+        let mode = try await withFiles { () throws(FileError) in try FileOwnership.of(data)?.mode ?? 0 }
         var arguments = facts.traits.initdbOptions(version: version) + options + ["--pgdata=\(directory.string)"]
         if mode & 0o050 != 0 { arguments.append("--allow-group-access") }
         try await workspace.require(programs.path(.initdb), arguments, with: programs, by: deadline)
@@ -63,10 +63,10 @@ struct Conversion: Sendable {
         let disabled = try await configuration.copyFiles(to: staged, for: programs, by: deadline)
         try await withFiles { () throws(FileError) in
             for file in subject.facts.files.map({ configuration.layout.data.pushing(FilePath($0)) })
-            where FileReading.exists(file.string)
-                && !FileReading.exists(configuration.layout.relocating(file, to: staged).string)
+            where FileReading.exists(file)
+                && !FileReading.exists(configuration.layout.relocating(file, to: staged))
             {
-                throw FileError("carry over the configuration file", file.string, .notFound)
+                throw FileError("carry over the configuration file", file, .notFound)
             }
         }
         let written = try await configuration.isolatedServer(
@@ -115,7 +115,7 @@ struct Conversion: Sendable {
     private func control(of server: IsolatedServer, by deadline: Moment) async throws(JobFailure) -> ControlData {
         do throws(ControlDataError) {
             return try await ControlDataReader(
-                dataDirectory: server.data.string, programs: server.programs, time: subject.time
+                dataDirectory: server.data, programs: server.programs, time: subject.time
             ).read(by: deadline)
         } catch { throw JobFailure(error.description) }
     }
@@ -123,11 +123,11 @@ struct Conversion: Sendable {
     /// pg_upgrade's `delete_old_cluster.sh` is not kept: after the exchange it would delete the new cluster. Blocking.
     private func saveReport(_ output: String) throws(FileError) {
         let (workspace, report) = (layout.workspace.path, layout.report)
-        try FileTree.remove(report.string)
-        try FileTree.create(report.string)
-        try AtomicFile.write(report.appending("pg_upgrade.log").string, output)
-        for name in try FileReading.names(in: workspace.string) where name.hasSuffix(".sql") {
-            try DurableFile.move(workspace.appending(name).string, to: report.appending(name).string)
+        try FileTree.remove(report)
+        try FileTree.create(report)
+        try AtomicFile.write(report.appending("pg_upgrade.log"), output)
+        for name in try FileReading.names(in: workspace) where name.hasSuffix(".sql") {
+            try DurableFile.move(workspace.appending(name), to: report.appending(name))
         }
     }
 }

@@ -14,7 +14,7 @@ struct ConvertedDatabase: Sendable, Hashable {
     var identifier: SystemIdentifier
     var oldVersion: Int
     /// The directory of the new binaries.
-    var programs: String
+    var programs: FilePath
     /// The name that the old data directory gets. Earlier releases did not record it.
     var retired: FilePath?
     /// The target of the link `pg_wal`.
@@ -26,12 +26,12 @@ struct ConvertedDatabase: Sendable, Hashable {
 
     /// Blocking.
     static func read(in layout: UpgradeLayout) -> ConvertedDatabase? {
-        guard let text = try? FileReading.text(marker(layout).string), let json = try? JSON.parse(text),
+        guard let text = try? FileReading.text(marker(layout)), let json = try? JSON.parse(text),
             let identifier = json["identifier"]?.string.flatMap(SystemIdentifier.init),
             let version = json["old_version"]?.int, let programs = json["bin_dir"]?.string
         else { return nil }
         return ConvertedDatabase(
-            identifier: identifier, oldVersion: Int(version), programs: programs,
+            identifier: identifier, oldVersion: Int(version), programs: FilePath(programs),
             retired: json["retired"]?.string.map { FilePath($0) },
             walDirectory: json["wal_dir"]?.string.map { FilePath($0) },
             disposal: json["disposal"]?.string.flatMap(RetiredData.Disposal.init))
@@ -41,31 +41,32 @@ struct ConvertedDatabase: Sendable, Hashable {
     func write(in layout: UpgradeLayout) throws(FileError) {
         let json: JSONObject = [
             "identifier": .string(identifier.text), "old_version": .int(Int64(oldVersion)),
-            "bin_dir": .string(programs), "retired": .init(retired?.string), "wal_dir": .init(walDirectory?.string),
+            "bin_dir": .string(programs.string), "retired": .init(retired?.string),
+            "wal_dir": .init(walDirectory?.string),
             "disposal": .init(disposal?.rawValue),
         ]
-        try AtomicFile.write(Self.marker(layout).string, json.text())
-        try DurableFile.syncDirectory(layout.data.removingLastComponent().string)
+        try AtomicFile.write(Self.marker(layout), json.text())
+        try DurableFile.syncDirectory(layout.data.removingLastComponent())
     }
 
     /// Makes the new cluster the data directory, and returns where the old one is. Can be repeated after an interruption at any
     /// point. `current`: the directory of the binaries in use. Blocking.
-    func exchange(in layout: UpgradeLayout, programs current: String) throws(FileError) -> FilePath {
+    func exchange(in layout: UpgradeLayout, programs current: FilePath) throws(FileError) -> FilePath {
         var old = retired ?? layout.sibling("-old-\(oldVersion)")
         let staged = layout.staged
-        if FileReading.exists(staged.string) {
-            if FileReading.exists(layout.data.string) {
-                if FileReading.exists(old.string) { old = layout.retiredPath(version: oldVersion) }
-                try DurableFile.move(layout.data.string, to: old.string)
+        if FileReading.exists(staged) {
+            if FileReading.exists(layout.data) {
+                if FileReading.exists(old) { old = layout.retiredPath(version: oldVersion) }
+                try DurableFile.move(layout.data, to: old)
             }
             if let walDirectory { try SeparateWAL(layout).handOver(walDirectory, retired: old) }
             if current != programs {
-                try ProgramsNote.write(programs, insteadOf: current, for: layout.configured.string)
+                try ProgramsNote.write(programs, insteadOf: current, for: layout.configured)
             }
             try RetiredData.record(disposal.map { RetiredData(path: old, disposal: $0) }, in: layout)
-            try DurableFile.move(staged.string, to: layout.data.string)
+            try DurableFile.move(staged, to: layout.data)
         }
-        try DurableFile.remove(Self.marker(layout).string)
+        try DurableFile.remove(Self.marker(layout))
         try layout.workspace.remove()
         return old
     }
@@ -79,26 +80,26 @@ extension UpgradeLayout {
     }
 
     private func removeNewCluster(time: any TimeSource) async throws(JobFailure) {
-        let (staged, isPresent) = await offPool { (self.staged, FileReading.exists(workspace.path.string)) }
+        let (staged, isPresent) = await offPool { (self.staged, FileReading.exists(workspace.path)) }
         guard isPresent else { return }
         try await workspace.terminateProcesses(on: [data, staged], time: time)
         try await withFiles { () throws(FileError) in
-            let marker = ConvertedDatabase.marker(self).string
-            if FileReading.exists(marker), FileReading.exists(staged.string), !FileReading.exists(data.string) {
-                throw FileError("return to the old cluster in", data.string, .notFound)
+            let marker = ConvertedDatabase.marker(self)
+            if FileReading.exists(marker), FileReading.exists(staged), !FileReading.exists(data) {
+                throw FileError("return to the old cluster in", data, .notFound)
             }
             try restoreControlFile()
             try DurableFile.remove(marker)
             try StagedTablespaces(self).removeLeftovers()
         }
         // Without a version the removal could not tell the new cluster's tablespace files from the old ones.
-        if await offPool({ DataDirectoryVersion.read(staged.string) }) != nil {
-            do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(staged.string) } catch {
+        if await offPool({ DataDirectoryVersion.read(staged) }) != nil {
+            do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(staged) } catch {
                 throw JobFailure("could not remove \"\(staged)\": \(error)")
             }
         }
         try await withFiles { () throws(FileError) in
-            try FileTree.remove(staged.string)
+            try FileTree.remove(staged)
             try workspace.remove()
         }
     }
@@ -107,8 +108,8 @@ extension UpgradeLayout {
     /// not served a client. Blocking.
     func restoreControlFile() throws(FileError) {
         let (control, disabled) = (data.appending("global/pg_control"), data.appending("global/pg_control.old"))
-        if !FileReading.exists(control.string), FileReading.exists(disabled.string) {
-            try DurableFile.move(disabled.string, to: control.string)
+        if !FileReading.exists(control), FileReading.exists(disabled) {
+            try DurableFile.move(disabled, to: control)
         }
     }
 }

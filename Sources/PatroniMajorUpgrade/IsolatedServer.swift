@@ -55,7 +55,7 @@ struct IsolatedServer: Sendable {
     ) async throws(JobFailure) {
         let log = workspace.path.appending("server.log")
         let sockets = try await withFiles { () throws(FileError) -> FilePath in
-            try DurableFile.remove(log.string)
+            try DurableFile.remove(log)
             return workspace.socketDirectory
         }
         var (host, port) = ("", UpgradeWorkspace.port)
@@ -68,7 +68,7 @@ struct IsolatedServer: Sendable {
         let result = try await workspace.run(
             control, ["start", "--log=\(log.string)", "--options=\(options)"] + common, with: programs, by: deadline)
         if !result.isSuccess {
-            let end = await offPool { (try? FileReading.end(of: log.string, atMost: 4096)) ?? [] }
+            let end = await offPool { (try? FileReading.end(of: log, atMost: 4096)) ?? [] }
             let lines = end.split(separator: 0x0A).suffix(4).map { Redaction.text(String(decoding: $0, as: UTF8.self)) }
             throw JobFailure(
                 "PostgreSQL \(version) does not start with this member's configuration: "

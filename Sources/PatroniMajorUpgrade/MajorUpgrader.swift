@@ -105,7 +105,7 @@ package final class MajorUpgrader {
         do throws(JobFailure) {
             let subject = try await readSubject(request, by: deadline)
             (report.oldVersion, report.receivers) = (subject.facts.version, subject.facts.receivers)
-            report.programs = subject.newPrograms.binDirectory
+            report.programs = subject.newPrograms.binDirectory.string
             report.note(.fine, "PostgreSQL \(request.version) is in \(subject.newPrograms.binDirectory)")
             try await subject.checkPreconditions(&report, by: deadline)
             if report.isPossible {
@@ -204,7 +204,7 @@ package final class MajorUpgrader {
         let layout = await readLayout()
         let (hasWorkspace, converted, retired) = await offPool {
             (
-                FileReading.exists(layout.workspace.path.string), ConvertedDatabase.read(in: layout),
+                FileReading.exists(layout.workspace.path), ConvertedDatabase.read(in: layout),
                 RetiredData.read(in: layout)
             )
         }
@@ -240,14 +240,14 @@ package final class MajorUpgrader {
 
     // MARK: the replicas
 
-    package func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String? {
+    package func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> FilePath? {
         // The old binaries might have been removed already.
         let current = await instance.programs.majorVersion(by: deadline) ?? 0
         if current >= request.version { return nil }
         return try await instance.programs.target(of: request, from: current, by: deadline).binDirectory
     }
 
-    package func useBinaries(in directory: String) async throws(JobFailure) {
+    package func useBinaries(in directory: FilePath) async throws(JobFailure) {
         let (data, current) = (instance.settings.dataDirectory, instance.programs.binDirectory)
         try await withFiles { () throws(FileError) in try ProgramsNote.write(directory, insteadOf: current, for: data) }
         endAttempt()

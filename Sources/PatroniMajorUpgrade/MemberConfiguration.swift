@@ -16,8 +16,8 @@ struct MemberConfiguration: Sendable {
 
     /// The file that the agent's `postgresql.conf` includes.
     private var baseFile: FilePath {
-        FilePath(server.files.configurationDirectory)
-            .pushing(FilePath(server.settings.customConfigurationFile ?? server.files.baseConfiguration))
+        server.files.configurationDirectory
+            .pushing(server.settings.customConfigurationFile ?? server.files.baseConfiguration)
     }
 
     /// Blocking.
@@ -59,11 +59,11 @@ struct MemberConfiguration: Sendable {
     ) async throws(JobFailure) -> (server: IsolatedServer, warnings: [String]) {
         var target = server
         target.version = version * 10000
-        target.settings.customConfigurationFile = layout.relocating(baseFile, to: directory).string
+        target.settings.customConfigurationFile = layout.relocating(baseFile, to: directory)
         var wanted = ServerParameters.wanted(target)
         let access = ["hba_file": server.files.hostBasedAuthentication, "ident_file": server.files.identityMap]
         for (name, path) in access {
-            wanted[name] = layout.relocating(FilePath(wanted[name] ?? path), to: directory).string
+            wanted[name] = layout.relocating(wanted[name].map { FilePath($0) } ?? path, to: directory).string
         }
         let known = await ConfiguredValues.known(programs, by: deadline)
         let file = ServerConfiguration(target, knownSettings: known).text(WantedConfiguration(parameters: wanted))
@@ -75,7 +75,7 @@ struct MemberConfiguration: Sendable {
             data: directory, programs: programs, version: version, workspace: workspace, controlled: controlled,
             preservesArchiveQueue: directory == layout.data)
         try await withFiles { () throws(FileError) in
-            try AtomicFile.write(workspace.path.appending(isolated.configurationName).string, file.text)
+            try AtomicFile.write(workspace.path.appending(isolated.configurationName), file.text)
         }
         return (isolated, file.warnings)
     }

@@ -20,21 +20,22 @@ enum UpgradeProgram: String, CaseIterable {
 
 extension PostgresPrograms {
     func path(_ program: UpgradeProgram) -> String {
-        FilePath(binDirectory).appending(program.rawValue).string
+        binDirectory.appending(program.rawValue).string
     }
 
     /// Where programs of `version` usually are on a machine on which these belong to `old`: packages have the number in
     /// their paths.
-    func likelyFolders(of version: Int, insteadOf old: Int) -> [String] {
-        let parts = binDirectory.split(separator: "/", omittingEmptySubsequences: false)
-        let beside = parts.map { part in
+    func likelyFolders(of version: Int, insteadOf old: Int) -> [FilePath] {
+        let parts = binDirectory.components.map(\.string)
+        let renamed = parts.map { part -> String in
             // `17`, `pgsql-17` and `postgresql17`, but not the 17 of `2017`.
             guard part.hasSuffix(String(old)), part.dropLast(String(old).count).last?.isNumber != true else {
-                return String(part)
+                return part
             }
             return part.dropLast(String(old).count) + String(version)
-        }.joined(separator: "/")
-        return [beside, "/usr/lib/postgresql/\(version)/bin", "/usr/pgsql-\(version)/bin"]
+        }
+        let beside = renamed.reduce(FilePath(root: binDirectory.root)) { $0.appending($1) }
+        return [beside, FilePath("/usr/lib/postgresql/\(version)/bin"), FilePath("/usr/pgsql-\(version)/bin")]
     }
 
     /// These programs in the version that is wanted: at the place that is given, else where they usually are. Nil: not there.
@@ -42,10 +43,10 @@ extension PostgresPrograms {
     func ofVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
         -> PostgresPrograms?
     {
-        let folders = given.map { [$0] } ?? [binDirectory] + likelyFolders(of: version, insteadOf: old)
+        let folders = given.map { [FilePath($0)] } ?? [binDirectory] + likelyFolders(of: version, insteadOf: old)
         for folder in folders {
             var found = self
-            found.binDirectory = FilePath(folder).string
+            found.binDirectory = folder
             if await found.majorVersion(by: deadline) == version { return found }
         }
         return nil
@@ -69,7 +70,7 @@ extension PostgresPrograms {
         let server = path(.postgres)
         let found = await offPool { Machine.findProgram(server).map { FileReading.realPath($0) ?? $0 } }
         var located = self
-        located.binDirectory = found.map { FilePath($0).removingLastComponent().string } ?? ""
+        located.binDirectory = found.map { $0.removingLastComponent() } ?? ""
         return located
     }
 

@@ -76,16 +76,16 @@ struct PgUpgrade: Sendable {
     /// working directory. Blocking.
     private func details() -> [String] {
         func entries(_ directory: FilePath) -> [FilePath] {
-            ((try? FileReading.names(in: directory.string)) ?? []).map { directory.appending($0) }
+            ((try? FileReading.names(in: directory)) ?? []).map { directory.appending($0) }
         }
         let run = entries(new.data.appending("pg_upgrade_output.d")).last ?? new.workspace.path
         return (entries(run) + entries(run.appending("log"))).flatMap { file -> [String] in
             if file.extension == "txt" {
-                let text = (try? FileReading.text(file.string, limit: 64 << 20)) ?? ""
+                let text = (try? FileReading.text(file, limit: 64 << 20)) ?? ""
                 return [text.split(whereSeparator: \.isNewline).prefix(5).map(\.trimmed).joined(separator: ", ")]
             }
             guard file.extension == "log", file.stem?.hasPrefix("pg_upgrade_") == true else { return [] }
-            let end = (try? FileReading.end(of: file.string, atMost: 4096)) ?? []
+            let end = (try? FileReading.end(of: file, atMost: 4096)) ?? []
             let text = String(decoding: end, as: UTF8.self)
             guard let error = Self.errorLines(text).last else { return [] }
             // pg_restore names the object in a line of its own, and the file's name has the database's OID.

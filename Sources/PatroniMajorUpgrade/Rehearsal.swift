@@ -136,15 +136,15 @@ struct Rehearsal: Sendable {
     static func remove(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
         // Without the marker the withdrawal also accepts a half-finished exchange.
         try await withFiles { () throws(FileError) in
-            try DurableFile.remove(ConvertedDatabase.marker(layout).string)
+            try DurableFile.remove(ConvertedDatabase.marker(layout))
         }
         try await layout.withdraw(time: time)
         try await withFiles { () throws(FileError) in
-            let (parent, stem) = (layout.data.removingLastComponent(), layout.data.lastComponent?.string ?? "")
+            let (parent, stem) = (layout.data.removingLastComponent(), layout.data.fileName)
             let suffixes = ["", ".wal", ".bin_dir", ".retired", ".upgrade-report", ".upgrade-data"]
-            for name in (try? FileReading.names(in: parent.string)) ?? []
+            for name in (try? FileReading.names(in: parent)) ?? []
             where suffixes.contains(where: { name == stem + $0 }) || name.hasPrefix(stem + "-old-") {
-                try FileTree.remove(parent.appending(name).string)
+                try FileTree.remove(parent.appending(name))
             }
         }
     }

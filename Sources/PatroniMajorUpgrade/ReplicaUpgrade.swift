@@ -26,12 +26,12 @@ struct ReplicaUpgrade: Sendable {
         let own = try ["base", "global"].map { layout.data.appending($0) } + layout.outsideDirectories(.wal)
         var needs = [(directory: layout.data, bytes: own.reduce(0) { $0 + CarriedFiles.size(of: $1) })]
         for directory in try layout.outsideDirectories(.tablespace) {
-            let index = needs.firstIndex { FileStamp.areOnOneDisk($0.directory.string, directory.string) == true }
+            let index = needs.firstIndex { FileStamp.areOnOneDisk($0.directory, directory) == true }
             let bytes = CarriedFiles.size(of: directory)
             if let index { needs[index].bytes += bytes } else { needs.append((directory, bytes)) }
         }
         for (directory, bytes) in needs {
-            let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory.string).available)
+            let (needed, free) = (bytes + bytes / 10, try FileSystemSpace.at(directory).available)
             if free < needed {
                 return
                     "a second copy of the data needs \(needed >> 20) MB at \"\(directory)\", and \(free >> 20) MB are free"
@@ -44,7 +44,7 @@ struct ReplicaUpgrade: Sendable {
     /// cluster until the exchange.
     func discardOldTables() async throws(JobFailure) {
         try await withFiles { () throws(FileError) in
-            try FileTree.empty(layout.data.appending("base").string)
+            try FileTree.empty(layout.data.appending("base"))
             try RetiredData.removeTablespaces(of: layout.data, version: oldVersion)
         }
     }
@@ -59,14 +59,14 @@ struct ReplicaUpgrade: Sendable {
             return layout.staged
         }
         try await takeBaseBackup(of: leader, into: staged)
-        let reader = ControlDataReader(dataDirectory: staged.string, programs: newPrograms, time: time)
+        let reader = ControlDataReader(dataDirectory: staged, programs: newPrograms, time: time)
         guard (try? await reader.read(by: time.now + .seconds(60)))?.systemIdentifier == identifier else {
             throw JobFailure("the base backup of \(leader) is not of the upgraded cluster")
         }
         try await configuration.copyFiles(to: staged, for: newPrograms, by: time.now + .seconds(600))
         try await withFiles { () throws(FileError) in
             // pg_basebackup has copied the primary's mode, and the member's own files were made for this one.
-            try FileOwnership.setMode(try FileOwnership.of(layout.data.string)?.mode ?? 0o700, of: staged.string)
+            try FileOwnership.setMode(try FileOwnership.of(layout.data)?.mode ?? 0o700, of: staged)
             try StagedTablespaces(layout).finish()
             try ConvertedDatabase(
                 identifier: identifier, oldVersion: oldVersion, programs: newPrograms.binDirectory,
@@ -78,7 +78,7 @@ struct ReplicaUpgrade: Sendable {
 
     private func takeBaseBackup(of leader: ServerAddress, into staged: FilePath) async throws(JobFailure) {
         var server = configuration.server
-        (server.version, server.settings.dataDirectory) = (newVersion * 10000, staged.string)
+        (server.version, server.settings.dataDirectory) = (newVersion * 10000, staged)
         let creation = ReplicaCreation(server, newPrograms, logger: logger, time: time)
         let connection = ConnectionString(to: leader, as: server.settings.replication)
         let configured = creation.baseBackupArguments(connection.withoutPassword().text(version: server.version))

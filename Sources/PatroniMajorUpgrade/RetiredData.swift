@@ -20,7 +20,7 @@ struct RetiredData: Sendable, Hashable {
     var path: FilePath
     var disposal: Disposal
 
-    private static func file(_ layout: UpgradeLayout) -> String { layout.sibling(".retired").string }
+    private static func file(_ layout: UpgradeLayout) -> FilePath { layout.sibling(".retired") }
 
     /// Blocking.
     static func read(in layout: UpgradeLayout) -> RetiredData? {
@@ -40,7 +40,7 @@ struct RetiredData: Sendable, Hashable {
     /// Refuses while a server is running on the old data.
     func dispose(in layout: UpgradeLayout) async throws(JobFailure) {
         let (old, current) = await offPool {
-            (DataDirectoryVersion.read(path.string), DataDirectoryVersion.read(layout.data.string))
+            (DataDirectoryVersion.read(path), DataDirectoryVersion.read(layout.data))
         }
         // An operator might have put something else there.
         if let old, let current, old < current {
@@ -48,7 +48,7 @@ struct RetiredData: Sendable, Hashable {
             case .tablespaces:
                 try await withFiles { () throws(FileError) in try Self.removeTablespaces(of: path, version: old) }
             case .everything:
-                do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(path.string) } catch {
+                do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(path) } catch {
                     throw JobFailure("could not delete \"\(path)\": \(error)")
                 }
             }
@@ -58,9 +58,9 @@ struct RetiredData: Sendable, Hashable {
 
     /// Blocking.
     static func removeTablespaces(of data: FilePath, version: Int) throws(FileError) {
-        let others = ClusterOnDisk.others(than: data.string)
-        for folder in try OutsideFolder.all(of: data.string) where folder.kind == .tablespace {
-            _ = try folder.empty(ClusterOnDisk(data.string, version: version), others)
+        let others = ClusterOnDisk.others(than: data)
+        for folder in try OutsideFolder.all(of: data) where folder.kind == .tablespace {
+            _ = try folder.empty(ClusterOnDisk(data, version: version), others)
         }
     }
 }

@@ -25,48 +25,48 @@ struct SeparateWAL: Sendable {
             let (segment, first) = (high * (0x1_0000_0000 / segmentSize) + low, checkpoint.rawValue / segmentSize)
             // pg_upgrade has started the old server once more, and that shutdown can switch to another segment.
             return (first...first + 2).contains(segment)
-                || FileReading.exists(directory.appending("archive_status").appending(name + ".ready").string)
+                || FileReading.exists(directory.appending("archive_status").appending(name + ".ready"))
         }
         return directory
     }
 
     /// Can be repeated after an interruption at any point.
     func handOver(_ directory: FilePath, retired: FilePath) throws(FileError) {
-        if FileReading.exists(saved.string), FileReading.exists(retired.string) {
-            try DurableFile.remove(retired.appending("pg_wal").string)
-            try DurableFile.move(saved.string, to: retired.appending("pg_wal").string)
+        if FileReading.exists(saved), FileReading.exists(retired) {
+            try DurableFile.remove(retired.appending("pg_wal"))
+            try DurableFile.move(saved, to: retired.appending("pg_wal"))
         }
         let new = layout.staged.appending("pg_wal")
-        if try FileReading.kind(new.string, followsLinks: false) == .directory {
-            let folder = OutsideFolder(kind: .wal, path: directory.string)
-            for name in try FileReading.names(in: directory.string) where folder.isOurs(name, version: nil) {
-                try FileTree.remove(directory.appending(name).string)
+        if try FileReading.kind(new, followsLinks: false) == .directory {
+            let folder = OutsideFolder(kind: .wal, path: directory)
+            for name in try FileReading.names(in: directory) where folder.isOurs(name, version: nil) {
+                try FileTree.remove(directory.appending(name))
             }
             try Self.copy(from: new, to: directory) { _ in true }
-            try DurableFile.move(new.string, to: layout.workspace.path.appending("new-wal").string)
+            try DurableFile.move(new, to: layout.workspace.path.appending("new-wal"))
         }
-        if FileReading.link(new.string) == nil, symlink(directory.string, new.string) != 0 {
-            throw FileError("create the link", new.string, .last)
+        if FileReading.link(new) == nil, symlink(directory.string, new.string) != 0 {
+            throw FileError("create the link", new, .last)
         }
-        try DurableFile.syncDirectory(layout.staged.string)
+        try DurableFile.syncDirectory(layout.staged)
     }
 
     private static func copy(
         from source: FilePath, to target: FilePath, where isWanted: (String) -> Bool
     ) throws(FileError) {
-        try FileTree.create(target.string, mode: try FileOwnership.of(source.string)?.mode ?? 0o700)
-        for name in try FileReading.names(in: source.string) where name != "lost+found" && isWanted(name) {
+        try FileTree.create(target, mode: try FileOwnership.of(source)?.mode ?? 0o700)
+        for name in try FileReading.names(in: source) where name != "lost+found" && isWanted(name) {
             let (from, to) = (source.appending(name), target.appending(name))
-            switch try FileReading.kind(from.string, followsLinks: false) {
+            switch try FileReading.kind(from, followsLinks: false) {
             case .directory: try copy(from: from, to: to, where: isWanted)
             case .file:
-                try DurableFile.remove(to.string)
+                try DurableFile.remove(to)
                 if link(from.string, to.string) == 0 { continue }
-                try FileCopy.make(to.string, from: from.string, first: .max)
-                try FileOwnership.setMode(try FileOwnership.of(from.string)?.mode ?? 0o600, of: to.string)
+                try FileCopy.make(to, from: from, first: .max)
+                try FileOwnership.setMode(try FileOwnership.of(from)?.mode ?? 0o600, of: to)
             case .link, .other, nil: continue
             }
         }
-        try DurableFile.syncDirectory(target.string)
+        try DurableFile.syncDirectory(target)
     }
 }

@@ -24,8 +24,8 @@ struct SettingsFiles: Sendable {
     func values(of name: String) -> [String] { settings.values.joined().filter { $0.name == name }.map(\.value) }
 
     private mutating func read(_ path: FilePath, depth: Int) {
-        guard depth <= Self.maximumDepth, let real = FileReading.realPath(path.string).map({ FilePath($0) }),
-            settings[real] == nil, let bytes = try? FileReading.bytes(real.string, limit: ServerFileWriter.limit)
+        guard depth <= Self.maximumDepth, let real = FileReading.realPath(path),
+            settings[real] == nil, let bytes = try? FileReading.bytes(real, limit: ServerFileWriter.limit)
         else { return }
         settings[real] = []
         for setting in bytes.split(separator: 0x0A).compactMap(Self.setting) {
@@ -33,7 +33,7 @@ struct SettingsFiles: Sendable {
             switch setting.name {
             case "include", "include_if_exists": read(target, depth: depth + 1)
             case "include_dir":
-                let names = (try? FileReading.names(in: target.string)) ?? []
+                let names = (try? FileReading.names(in: target)) ?? []
                 for name in names where name.hasSuffix(".conf") && !name.hasPrefix(".") {
                     read(target.appending(name), depth: depth + 1)
                 }
@@ -49,13 +49,13 @@ struct SettingsFiles: Sendable {
         for (path, found) in settings where path.starts(with: directory) {
             let present = names.intersection(found.map(\.name))
             if present.isEmpty { continue }
-            let bytes = try FileReading.bytes(path.string, limit: ServerFileWriter.limit)
+            let bytes = try FileReading.bytes(path, limit: ServerFileWriter.limit)
             let lines = bytes.split(separator: 0x0A, omittingEmptySubsequences: false).map { line -> [UInt8] in
                 let isDisabled = Self.setting(line).map { present.contains($0.name) } ?? false
                 return Array(isDisabled ? "# not in this version: ".utf8 : "".utf8) + line
             }
-            let mode = try FileOwnership.of(path.string)?.mode ?? 0o600
-            try AtomicFile.write(path.string, lines.joined(separator: [0x0A]), mode: mode)
+            let mode = try FileOwnership.of(path)?.mode ?? 0o600
+            try AtomicFile.write(path, lines.joined(separator: [0x0A]), mode: mode)
             disabled.formUnion(present)
         }
         return disabled

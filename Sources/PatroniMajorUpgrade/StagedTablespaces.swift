@@ -17,7 +17,7 @@ struct StagedTablespaces: Sendable {
 
     /// Records the directories and returns pg_basebackup's options.
     func begin(_ tablespaces: [(source: String, local: String)]) throws(FileError) -> [String] {
-        try AtomicFile.write(record.string, tablespaces.map(\.local).joined(separator: "\0"))
+        try AtomicFile.write(record, tablespaces.map(\.local).joined(separator: "\0"))
         func escaped(_ path: String) -> String {
             String(decoding: path.utf8.flatMap { $0 == UInt8(ascii: "=") ? [0x5C, $0] : [$0] }, as: UTF8.self)
         }
@@ -28,25 +28,25 @@ struct StagedTablespaces: Sendable {
 
     /// The link changes before the files move, so that a withdrawal finds them after an interruption at any point.
     func finish() throws(FileError) {
-        for folder in try OutsideFolder.all(of: layout.staged.string) {
-            let staging = FilePath(folder.path)
-            guard let link = folder.link, staging.lastComponent?.string == Self.name else { continue }
+        for folder in try OutsideFolder.all(of: layout.staged) {
+            let staging = folder.path
+            guard let link = folder.link, staging.fileName == Self.name else { continue }
             let directory = staging.removingLastComponent()
             try DurableFile.remove(link)
-            if symlink(directory.string, link) != 0 { throw FileError("create the link", link, .last) }
-            try DurableFile.syncDirectory(FilePath(link).removingLastComponent().string)
+            if symlink(directory.string, link.string) != 0 { throw FileError("create the link", link, .last) }
+            try DurableFile.syncDirectory(link.removingLastComponent())
             // The source's directory can also hold the files of its old cluster.
-            let version = DataDirectoryVersion.read(layout.staged.string)
-            for name in try FileReading.names(in: staging.string) where folder.isOurs(name, version: version) {
-                try DurableFile.move(staging.appending(name).string, to: directory.appending(name).string)
+            let version = DataDirectoryVersion.read(layout.staged)
+            for name in try FileReading.names(in: staging) where folder.isOurs(name, version: version) {
+                try DurableFile.move(staging.appending(name), to: directory.appending(name))
             }
         }
         try removeLeftovers()
     }
 
     func removeLeftovers() throws(FileError) {
-        for directory in ((try? FileReading.bytes(record.string)) ?? []).split(separator: 0) {
-            try FileTree.remove(FilePath(String(decoding: directory, as: UTF8.self)).appending(Self.name).string)
+        for directory in ((try? FileReading.bytes(record)) ?? []).split(separator: 0) {
+            try FileTree.remove(FilePath(String(decoding: directory, as: UTF8.self)).appending(Self.name))
         }
     }
 }

@@ -16,26 +16,26 @@ struct UpgradeLayout: Sendable, Hashable {
     let data: FilePath
 
     /// Also resolves a link whose target is missing, as it is between the two renames. Blocking.
-    init(dataDirectory: String) {
-        configured = FilePath(dataDirectory)
+    init(dataDirectory: FilePath) {
+        configured = dataDirectory
         var path = configured
         for _ in 0..<40 {
-            guard let target = FileReading.link(path.string) else { break }
-            path = path.removingLastComponent().pushing(FilePath(target))
+            guard let target = FileReading.link(path) else { break }
+            path = path.removingLastComponent().pushing(target)
         }
-        data = FilePath(FileReading.placeOf(path.string))
+        data = FileReading.placeOf(path)
     }
 
     private init(data: FilePath) { (configured, self.data) = (data, data) }
 
-    func sibling(_ suffix: String) -> FilePath { FilePath(DurableFile.sibling(of: data.string, suffix: suffix)) }
+    func sibling(_ suffix: String) -> FilePath { data.appendingSuffix(suffix) }
 
     var workspace: UpgradeWorkspace { UpgradeWorkspace(path: sibling(".upgrade")) }
 
     /// The new cluster, until it replaces the data directory. Earlier releases created it inside the workspace. Blocking.
     var staged: FilePath {
         let legacy = workspace.path.appending("data")
-        return FileReading.exists(legacy.string) ? legacy : sibling(".upgrade-data")
+        return FileReading.exists(legacy) ? legacy : sibling(".upgrade-data")
     }
 
     /// pg_upgrade's output and scripts.
@@ -47,7 +47,7 @@ struct UpgradeLayout: Sendable, Hashable {
     /// An unused name for the old data directory. Blocking.
     func retiredPath(version: Int) -> FilePath {
         var (path, number) = (sibling("-old-\(version)"), 1)
-        while FileReading.exists(path.string) || FileReading.link(path.string) != nil {
+        while FileReading.exists(path) || FileReading.link(path) != nil {
             number += 1
             path = sibling("-old-\(version)-\(number)")
         }
@@ -65,8 +65,8 @@ struct UpgradeLayout: Sendable, Hashable {
 
     /// The tablespace and WAL directories that the data directory links to. Blocking.
     func outsideDirectories(_ kind: OutsideFolder.Kind) throws(FileError) -> [FilePath] {
-        try OutsideFolder.all(of: data.string).filter { $0.kind == kind && $0.link != nil }
-            .map { FilePath(FileReading.placeOf($0.path)) }
+        try OutsideFolder.all(of: data).filter { $0.kind == kind && $0.link != nil }
+            .map { FileReading.placeOf($0.path) }
     }
 }
 
@@ -79,7 +79,7 @@ extension UpgradeLayout {
         do throws(FileError) {
             found += try linkObstacles(version: version)
             if found.isEmpty { try probeRename() }
-            try probeWrite(beside: FilePath(ProgramsNote.path(configured.string)))
+            try probeWrite(beside: ProgramsNote.path(configured))
         } catch {
             found.append(
                 "cannot exchange the data directory \"\(data)\": \(error). The directory that contains it must be writable"
@@ -123,19 +123,19 @@ extension UpgradeLayout {
 
     private func linkObstacles(version: Int) throws(FileError) -> [String] {
         var found = CarriedFiles.serverDirectories.subtracting(["pg_wal", "pg_stat_tmp"]).sorted()
-            .map { data.appending($0) }.filter { FileReading.link($0.string) != nil }
+            .map { data.appending($0) }.filter { FileReading.link($0) != nil }
             .map { "\"\($0)\" is a symbolic link. Only pg_wal and tablespaces can be outside the data directory" }
         let tablespaces = try outsideDirectories(.tablespace)
         for directory in try tablespaces + outsideDirectories(.wal) {
             if directory.starts(with: data) {
                 found.append(
                     "the tablespace or WAL directory \"\(directory)\" is inside the data directory. Move it out")
-            } else if !Machine.mayWrite(directory.string) {
+            } else if !Machine.mayWrite(directory) {
                 found.append("the directory \"\(directory)\" is not writable")
             }
         }
         for directory in tablespaces {
-            for name in try FileReading.names(in: directory.string) where name.hasPrefix("PG_\(version)_") {
+            for name in try FileReading.names(in: directory) where name.hasPrefix("PG_\(version)_") {
                 found.append("\"\(directory.appending(name))\" exists already. Remove it if no cluster uses it")
             }
         }
@@ -146,19 +146,19 @@ extension UpgradeLayout {
     /// the rename of the live data directory without performing it.
     private func probeRename() throws(FileError) {
         let target = sibling(".upgrade-probe")
-        try FileTree.create(target.appending("occupied").string)
-        let failure = rename(data.string, target.string) == 0 ? nil : FileError("rename", data.string, .last)
-        guard let failure else { return try DurableFile.move(target.string, to: data.string) }
-        try DurableFile.remove(target.appending("link").string)
+        try FileTree.create(target.appending("occupied"))
+        let failure = rename(data.string, target.string) == 0 ? nil : FileError("rename", data, .last)
+        guard let failure else { return try DurableFile.move(target, to: data) }
+        try DurableFile.remove(target.appending("link"))
         let isLinked = link(data.appending("PG_VERSION").string, target.appending("link").string) == 0
-        let linkFailure = isLinked ? nil : FileError("create a hard link in", target.string, .last)
-        try FileTree.remove(target.string)
+        let linkFailure = isLinked ? nil : FileError("create a hard link in", target, .last)
+        try FileTree.remove(target)
         if ![ENOTEMPTY, EEXIST].contains(where: { failure.cause == .system(.init($0)) }) { throw failure }
         if let linkFailure { throw linkFailure }
     }
 
     private func probeWrite(beside file: FilePath) throws(FileError) {
-        let probe = file.string + ".probe"
+        let probe = file.appendingSuffix(".probe")
         try AtomicFile.write(probe, "")
         try DurableFile.remove(probe)
     }

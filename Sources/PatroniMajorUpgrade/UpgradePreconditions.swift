@@ -15,16 +15,18 @@ extension UpgradeSubject {
         let layout = configuration.layout
         let obstacles =
             await offPool { layout.obstacles(version: newVersion) } + facts.obstacles
-            + [oldPrograms, newPrograms].flatMap { UpgradeLayout.obstacles(inShellPath: FilePath($0.binDirectory)) }
+            + [oldPrograms, newPrograms].flatMap { UpgradeLayout.obstacles(inShellPath: $0.binDirectory) }
         for text in obstacles { report.note(.obstacle, text) }
         let upgrade = newPrograms.path(.upgrade)
-        if await offPool({ !FileReading.exists(upgrade) }) { report.note(.obstacle, "\"\(upgrade)\" is not installed") }
+        if await offPool({ !FileReading.exists(FilePath(upgrade)) }) {
+            report.note(.obstacle, "\"\(upgrade)\" is not installed")
+        }
         for name in try await newPrograms.unknownSettings(among: facts.attached, by: deadline).sorted() {
             report.note(
                 .obstacle,
                 "PostgreSQL \(newVersion) has no setting \"\(name)\", which is set for a role or a database. Reset it")
         }
-        let free = try await withFiles { () throws(FileError) in try FileSystemSpace.at(layout.data.string).available }
+        let free = try await withFiles { () throws(FileError) in try FileSystemSpace.at(layout.data).available }
         if free < Self.requiredSpace {
             report.note(.obstacle, "\(free >> 20) MB are free, and the upgrade needs \(Self.requiredSpace >> 20) MB")
         } else {
@@ -53,7 +55,7 @@ extension UpgradeSubject {
 
     /// Debian's packages delete the data directories of their registered clusters when they are purged.
     func registrationWarning() async -> String? {
-        await DebianCluster.owning(configuration.layout.data.string).first.map { cluster in
+        await DebianCluster.owning(configuration.layout.data).first.map { cluster in
             "WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the data "
                 + "directory is registered in \"\(cluster.configurationDirectory)\". "
                 + "Follow \"Removing the old version\" in major-upgrade.md"

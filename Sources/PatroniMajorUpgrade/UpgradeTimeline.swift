@@ -19,7 +19,7 @@ struct UpgradeTimeline: Sendable {
         after recorded: Timeline?, _ configuration: MemberConfiguration, programs: PostgresPrograms, by deadline: Moment
     ) async throws(JobFailure) {
         let data = configuration.layout.data
-        let local = await offPool { HistoryFile.timelines(in: data.appending("pg_wal").string) }
+        let local = await offPool { HistoryFile.timelines(in: data.appending("pg_wal")) }
         var number = (local + [recorded ?? Timeline(1)]).reduce(Timeline(1), max).next
         if let command = ServerParameters.recoveryConfiguration(configuration.server)["restore_command"],
             !command.isEmpty
@@ -39,7 +39,7 @@ struct UpgradeTimeline: Sendable {
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", data.string, line],
             by: min(deadline, SystemTime().now + .seconds(120)))
         return await offPool {
-            defer { try? FileTree.remove(data.appending(copy).string) }
+            defer { try? FileTree.remove(data.appending(copy)) }
             return result?.isSuccess == true && CarriedFiles.size(of: data.appending(copy)) > 0
         }
     }
@@ -57,15 +57,15 @@ struct UpgradeTimeline: Sendable {
         let (oldWAL, newWAL) = (old.appending("pg_wal"), new.appending("pg_wal"))
         let end = LSN((checkpoint.rawValue / facts.segmentBytes + 1) * facts.segmentBytes)
         let rows =
-            (HistoryFile.read(timeline, in: oldWAL.string)?.history.rows ?? [])
+            (HistoryFile.read(timeline, in: oldWAL)?.history.rows ?? [])
             + [TimelineHistory.Row(endOf: timeline, at: end, byUpgradeTo: version)]
-        let mode = (try FileOwnership.of(new.string)?.mode ?? 0o700) & 0o640
+        let mode = (try FileOwnership.of(new)?.mode ?? 0o700) & 0o640
         try AtomicFile.write(
-            HistoryFile.path(of: number, in: newWAL.string),
+            HistoryFile.path(of: number, in: newWAL),
             rows.map { "\($0.timeline)\t\($0.switchpoint)\t\($0.reason)\n" }.joined(), mode: mode)
         guard facts.isArchiving else { return }
         try AtomicFile.write(
-            HistoryMark.ready.path(number, in: newWAL.appending("archive_status").string), "", mode: mode)
+            HistoryMark.ready.path(number, in: newWAL.appending("archive_status")), "", mode: mode)
     }
 
     /// Where a member of the old cluster left the history that was upgraded; nil if all its WAL is part of that history.

@@ -21,26 +21,26 @@ struct UpgradeWorkspace: Sendable, Hashable {
     private var socketLink: FilePath { path.appending("socket") }
 
     /// Blocking.
-    var socketDirectory: FilePath { FileReading.link(socketLink.string).map { FilePath($0) } ?? path }
+    var socketDirectory: FilePath { FileReading.link(socketLink) ?? path }
 
     /// Blocking.
     func create() throws(FileError) {
-        try FileTree.create(path.string)
-        try AtomicFile.write(path.appending(Self.localAccess).string, "local all all trust\n")
+        try FileTree.create(path)
+        try AtomicFile.write(path.appending(Self.localAccess), "local all all trust\n")
         // A socket path has at most 107 bytes, and libpq takes a comma for a separator.
         guard path.length > 90 || path.string.utf8.contains(0x2C), socketDirectory == path else { return }
         var template = Array((Self.temporaryPrefix + "XXXXXX").utf8CString)
         let isLinked = template.withUnsafeMutableBufferPointer { buffer in
             buffer.baseAddress.flatMap { mkdtemp($0) }.map { symlink($0, socketLink.string) == 0 } ?? false
         }
-        if !isLinked { throw FileError("create a socket directory for", path.string, .last) }
+        if !isLinked { throw FileError("create a socket directory for", path, .last) }
     }
 
     /// Blocking.
     func remove() throws(FileError) {
         let sockets = socketDirectory
-        if sockets != path, sockets.string.hasPrefix(Self.temporaryPrefix) { try FileTree.remove(sockets.string) }
-        try FileTree.remove(path.string)
+        if sockets != path, sockets.string.hasPrefix(Self.temporaryPrefix) { try FileTree.remove(sockets) }
+        try FileTree.remove(path)
     }
 
     /// Runs one of PostgreSQL's tools with the workspace as its working directory.
@@ -96,8 +96,8 @@ struct UpgradeWorkspace: Sendable, Hashable {
         let name = PostgresProgram.postgres.rawValue
         // The PID file identifies a server whose environment is not readable.
         let postmasters = directories.compactMap { directory -> Int32? in
-            guard let file = PostmasterFile.read(directory.string), file.socketDirectory == socketDirectory.string,
-                case .postmaster(let pid) = file.owner(in: directory.string, programName: name)
+            guard let file = PostmasterFile.read(directory), file.socketDirectory == socketDirectory.string,
+                case .postmaster(let pid) = file.owner(in: directory, programName: name)
             else { return nil }
             return pid
         }
@@ -114,11 +114,11 @@ struct UpgradeWorkspace: Sendable, Hashable {
     private func wasStartedHere(_ process: ProcessEntry) -> Bool {
         // Earlier releases set no marker.
         if process.name == UpgradeProgram.upgrade.rawValue,
-            ProcessTable.workingDirectory(of: process.pid) == path.string
+            ProcessTable.workingDirectory(of: process.pid) == path
         {
             return true
         }
-        let environment = (try? FileReading.bytes("/proc/\(process.pid)/environ", limit: 4 << 20)) ?? []
+        let environment = (try? FileReading.bytes(FilePath("/proc/\(process.pid)/environ"), limit: 4 << 20)) ?? []
         return environment.split(separator: 0).contains { $0.elementsEqual("\(Self.marker)=\(path.string)".utf8) }
     }
 }

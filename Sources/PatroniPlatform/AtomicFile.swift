@@ -1,6 +1,7 @@
 // Replaces a file so that a reader finds the old contents or the new ones. Blocking: call it off the cooperative pool.
 
 import Glibc
+import SystemPackage
 
 /// Writes a temporary file in the directory of the destination and renames it.
 package enum AtomicFile {
@@ -16,14 +17,14 @@ package enum AtomicFile {
     }
 
     package static func write(
-        _ path: String, _ text: String, mode: UInt32 = 0o600, policy: Policy = .durable
+        _ path: FilePath, _ text: String, mode: UInt32 = 0o600, policy: Policy = .durable
     ) throws(FileError) {
         try write(path, text.utf8, mode: mode, policy: policy)
     }
 
     /// Replaces the file. The file gets `mode` regardless of the umask.
     package static func write(
-        _ path: String, _ contents: some Sequence<UInt8>, mode: UInt32 = 0o600, policy: Policy = .durable
+        _ path: FilePath, _ contents: some Sequence<UInt8>, mode: UInt32 = 0o600, policy: Policy = .durable
     ) throws(FileError) {
         let bytes = Array(contents)
         if policy == .unsynced, overwrite(path, with: bytes, mode: mode) { return }
@@ -37,34 +38,34 @@ package enum AtomicFile {
             if fchmod(fd, mode) != 0, policy != .unsynced { throw FileError("set the mode of", temporary, .last) }
             try DurableFile.append(bytes[...], to: fd, temporary)
             if policy != .unsynced, fsync(fd) != 0 { throw FileError("flush", temporary, .last) }
-            guard rename(temporary, path) == 0 else {
+            guard rename(temporary.string, path.string) == 0 else {
                 if case .restartable = policy { throw FileError("rename", temporary, .last) }
                 throw FileError("replace", path, .last)
             }
         } catch {
-            unlink(temporary)
+            unlink(temporary.string)
             throw error
         }
-        if policy != .unsynced { try DurableFile.syncDirectory(DurableFile.directory(of: path)) }
+        if policy != .unsynced { try DurableFile.syncDirectory(path.parent) }
     }
 
     private static func create(
-        beside path: String, mode: UInt32, policy: Policy
-    ) throws(FileError) -> (path: String, fd: Int32) {
-        let temporary = path + ".new"
+        beside path: FilePath, mode: UInt32, policy: Policy
+    ) throws(FileError) -> (path: FilePath, fd: Int32) {
+        let temporary = path.appendingSuffix(".new")
         let fd: Int32
         switch policy {
         case .durable:
-            var template = Array((path + ".XXXXXX").utf8CString)
+            var template = Array((path.string + ".XXXXXX").utf8CString)
             fd = mkstemp(&template)
             guard fd >= 0 else { throw FileError("create a temporary file beside", path, .last) }
             _ = fcntl(fd, F_SETFD, FD_CLOEXEC)
-            return (String(cString: template), fd)
+            return (FilePath(platformString: template), fd)
         case .restartable:
-            unlink(temporary)
-            fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+            unlink(temporary.string)
+            fd = open(temporary.string, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         case .unsynced:
-            fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode)
+            fd = open(temporary.string, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, mode)
         }
         guard fd >= 0 else { throw FileError("create", temporary, .last) }
         return (temporary, fd)
@@ -74,8 +75,8 @@ package enum AtomicFile {
     ///
     /// Linux interrupts a killed writer only between pages, so the contents must fit into one page. A file with a second hard
     /// link is not overwritten, so that a linked copy of the directory keeps its own contents.
-    private static func overwrite(_ path: String, with bytes: [UInt8], mode: UInt32) -> Bool {
-        let fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
+    private static func overwrite(_ path: FilePath, with bytes: [UInt8], mode: UInt32) -> Bool {
+        let fd = open(path.string, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
         guard fd >= 0 else { return false }
         defer { close(fd) }
         var file = stat()

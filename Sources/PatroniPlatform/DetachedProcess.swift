@@ -1,10 +1,11 @@
 // Starting a program that outlives the agent.
 
 import CPlatform
+import SystemPackage
 
 /// A program that could not be started.
 package struct SpawnError: Error, Sendable, Hashable, CustomStringConvertible {
-    package var executable: String
+    package var executable: FilePath
     package var cause: Errno
     package var description: String { "could not start \(executable): \(cause)" }
 }
@@ -13,14 +14,14 @@ package struct SpawnError: Error, Sendable, Hashable, CustomStringConvertible {
 package enum DetachedProcess {
     /// Starts `executable` (a path); it is our child while we live, and is reaped through the returned handle.
     package static func start(
-        _ executable: String, _ arguments: [String], environment: [String: String], input: Int32? = nil,
+        _ executable: FilePath, _ arguments: [String], environment: [String: String], input: Int32? = nil,
         output: Int32? = nil, errorOutput: Int32? = nil
     ) throws(SpawnError) -> ProcessHandle {
         var pid: Int32 = 0
-        let code = withCStrings([executable] + arguments) { arguments in
+        let code = withCStrings([executable.string] + arguments) { arguments in
             withCStrings(assignments(environment)) { variables in
                 cplatform_spawn_detached(
-                    executable, arguments, variables, input ?? -1, output ?? -1, errorOutput ?? -1, &pid)
+                    executable.string, arguments, variables, input ?? -1, output ?? -1, errorOutput ?? -1, &pid)
             }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
@@ -35,11 +36,11 @@ package enum DetachedProcess {
 
     /// Starts `executable` (a path) as a child of process 1, or of the nearest subreaper. The handle has no exit status.
     package static func startOrphan(
-        _ executable: String, _ arguments: [String], environment: [String: String]
+        _ executable: FilePath, _ arguments: [String], environment: [String: String]
     ) throws(SpawnError) -> ProcessHandle {
         var pid: Int32 = 0
-        let code = withCStrings([executable] + arguments) { arguments in
-            withCStrings(assignments(environment)) { cplatform_spawn_orphan(executable, arguments, $0, &pid) }
+        let code = withCStrings([executable.string] + arguments) { arguments in
+            withCStrings(assignments(environment)) { cplatform_spawn_orphan(executable.string, arguments, $0, &pid) }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
         return ProcessHandle(orphan: pid)

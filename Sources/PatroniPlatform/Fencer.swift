@@ -3,6 +3,7 @@
 import CFencer
 import Glibc
 import PatroniSupport
+import SystemPackage
 
 /// The fencer of one data directory. It outlives an agent that is killed, until the deadline has passed.
 ///
@@ -24,7 +25,7 @@ package final class Fencer: Sendable {
     /// A fencer that an earlier agent has left there is replaced without a gap: its deadline holds until another is set, and the
     /// new fencer learns which postmaster it guarded.
     package static func start(
-        guarding directory: String, server: ProcessHandle? = nil
+        guarding directory: FilePath, server: ProcessHandle? = nil
     ) throws(Errno) -> (Fencer, earlier: Strike?) {
         let earlier = predecessors(directory)
         let fencer = try Fencer(directory)
@@ -39,11 +40,11 @@ package final class Fencer: Sendable {
         return (fencer, earlier.compactMap(\.page.strike).max { $0.at < $1.at })
     }
 
-    private init(_ directory: String) throws(Errno) {
+    private init(_ directory: FilePath) throws(Errno) {
         var page: OpaquePointer?
         var pid: Int32 = 0
         let line = "patroni: fencer: the lease is over and the agent has not stopped PostgreSQL: ended it\n"
-        let code = cfencer_start(directory, "patroni: fencer for \(directory)/", line, &page, &pid)
+        let code = cfencer_start(directory.string, "patroni: fencer for \(directory)/", line, &page, &pid)
         guard code == 0, let page else { throw Errno(code) }
         self.page = SharedPage(page)
         self.pid = pid
@@ -109,9 +110,10 @@ package final class Fencer: Sendable {
         _ = try? process.send(SIGKILL)
     }
 
-    private static func predecessors(_ directory: String) -> [(process: ProcessHandle, page: SharedPage)] {
+    private static func predecessors(_ directory: FilePath) -> [(process: ProcessHandle, page: SharedPage)] {
         ProcessTable.all().filter { $0.name == "patroni-fencer" }.compactMap { entry in
-            guard let process = ProcessHandle(pid: entry.pid), let page = cfencer_find(entry.pid, directory) else {
+            guard let process = ProcessHandle(pid: entry.pid), let page = cfencer_find(entry.pid, directory.string)
+            else {
                 return nil
             }
             return (process, SharedPage(page))

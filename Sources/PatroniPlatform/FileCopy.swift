@@ -2,13 +2,14 @@
 
 import CPlatform
 import Glibc
+import SystemPackage
 
 package enum FileCopy {
     /// Makes a new file of the same size, of which the first `count` bytes are copied; what follows is a hole.
-    package static func make(_ path: String, from source: String, first count: Int) throws(FileError) {
+    package static func make(_ path: FilePath, from source: FilePath, first count: Int) throws(FileError) {
         let input = try FileReading.opened(source)
         defer { close(input) }
-        let output = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        let output = open(path.string, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard output >= 0 else { throw FileError("create", path, .last) }
         defer { close(output) }
         var info = stat()
@@ -20,7 +21,7 @@ package enum FileCopy {
     }
 
     private static func copy(
-        _ count: Int, from input: Int32, _ source: String, to output: Int32, _ path: String
+        _ count: Int, from input: Int32, _ source: FilePath, to output: Int32, _ path: FilePath
     ) throws(FileError) {
         var left = count
         // The kernel shares the blocks, or at least spares the way through this process.
@@ -46,7 +47,7 @@ package enum FileCopy {
 
 extension FileReading {
     /// How many bytes a file takes on its disk; 0 when it is not there.
-    package static func space(of path: String) -> Int {
+    package static func space(of path: FilePath) -> Int {
         ((try? status(path, followsLinks: false)) ?? nil).map { Int($0.st_blocks) * 512 } ?? 0
     }
 }

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import SystemPackage
 
 /// Owner and mode of a file or directory, links followed.
 package struct FileOwnership: Sendable, Hashable {
@@ -11,13 +12,13 @@ package struct FileOwnership: Sendable, Hashable {
     package var mode: UInt32
 
     /// Nil when nothing is there.
-    package static func of(_ path: String) throws(FileError) -> FileOwnership? {
+    package static func of(_ path: FilePath) throws(FileError) -> FileOwnership? {
         guard let info = try FileReading.status(path, followsLinks: true) else { return nil }
         return FileOwnership(user: info.st_uid, group: info.st_gid, mode: info.st_mode & 0o7777)
     }
 
-    package static func setMode(_ mode: UInt32, of path: String) throws(FileError) {
-        if chmod(path, mode) != 0 { throw FileError("set the mode of", path, .last) }
+    package static func setMode(_ mode: UInt32, of path: FilePath) throws(FileError) {
+        if chmod(path.string, mode) != 0 { throw FileError("set the mode of", path, .last) }
     }
 
     /// As `chmod` takes it: `0750`, `2770`.
@@ -31,9 +32,9 @@ package struct FileSystemSpace: Sendable, Hashable {
     package var available: UInt64
     package var isReadOnly: Bool
 
-    package static func at(_ path: String) throws(FileError) -> FileSystemSpace {
+    package static func at(_ path: FilePath) throws(FileError) -> FileSystemSpace {
         var info = statvfs()
-        guard statvfs(path, &info) == 0 else { throw FileError("look at the file system of", path, .last) }
+        guard statvfs(path.string, &info) == 0 else { throw FileError("look at the file system of", path, .last) }
         let block = UInt64(info.f_frsize)
         return FileSystemSpace(
             size: UInt64(info.f_blocks) * block, available: UInt64(info.f_bavail) * block,
@@ -45,5 +46,5 @@ extension Machine {
     package static var userID: UInt32 { geteuid() }
 
     /// May this process write to what is at the path? False when nothing is there.
-    package static func mayWrite(_ path: String) -> Bool { access(path, W_OK) == 0 }
+    package static func mayWrite(_ path: FilePath) -> Bool { access(path.string, W_OK) == 0 }
 }

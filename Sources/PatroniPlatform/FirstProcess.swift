@@ -3,6 +3,7 @@
 import CPlatform
 import Glibc
 import PatroniSupport
+import SystemPackage
 
 /// The program as process 1 starts itself once more as an ordinary child, the agent, and does only what the kernel asks
 /// of process 1. These are two processes because one that reaps every child takes the exit statuses away from the code
@@ -13,13 +14,13 @@ package struct FirstProcess: Sendable {
     /// How long PostgreSQL may take to stop after the agent has left it running, as it does in maintenance mode.
     static let patience = Duration.seconds(60)
 
-    private let executable: String
+    private let executable: FilePath
     private let words: [String]
     private let time: any TimeSource
 
     /// This program with its own command line.
     package init(time: any TimeSource = SystemTime()) {
-        let this = "/proc/self/exe"
+        let this: FilePath = "/proc/self/exe"
         // By its own path, so that it shows its own name; where that is hidden or gone, by way of /proc.
         executable = FileReading.link(this).flatMap { FileReading.exists($0) ? $0 : nil } ?? this
         words = CommandLine.arguments
@@ -76,7 +77,7 @@ package struct FirstProcess: Sendable {
         var pid: Int32 = 0
         let code = arguments.withUnsafeBufferPointer { list in
             list.baseAddress.map { base in
-                cplatform_spawn_detached(executable, base, cplatform_environment(), -1, -1, -1, &pid)
+                cplatform_spawn_detached(executable.string, base, cplatform_environment(), -1, -1, -1, &pid)
             } ?? EINVAL
         }
         if code != 0 { throw Errno(code) }
@@ -127,7 +128,7 @@ package struct FirstProcess: Sendable {
 
     /// A postmaster works in its data directory, where postmaster.pid holds its pid.
     private static func isPostmaster(_ pid: Int32) -> Bool {
-        let file = try? FileReading.text("/proc/\(pid)/cwd/postmaster.pid", limit: 4096)
+        let file = try? FileReading.text(FilePath("/proc/\(pid)/cwd/postmaster.pid"), limit: 4096)
         return file?.split(separator: "\n").first.flatMap { Int32($0) } == pid
     }
 

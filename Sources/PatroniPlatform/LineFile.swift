@@ -3,16 +3,17 @@
 import Glibc
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// Takes lines from any thread. The file and one older one hold at most twice `size` bytes. Lines that can't be
 /// written are lost; `trouble` is told of the first failure in a row.
 package final class LineFile: Sendable {
     /// Where, and how large one file gets.
     package struct Place: Sendable, Hashable {
-        package var path: String
+        package var path: FilePath
         package var size: Int
 
-        package init(path: String, size: Int) {
+        package init(path: FilePath, size: Int) {
             self.path = path
             self.size = size
         }
@@ -131,14 +132,15 @@ private final class OpenLineFile {
     /// False when the file was moved away or removed.
     private var isStillThere: Bool {
         var (open, named) = (stat(), stat())
-        guard descriptor >= 0, let path = place?.path, fstat(descriptor, &open) == 0, stat(path, &named) == 0 else {
+        guard descriptor >= 0, let path = place?.path, fstat(descriptor, &open) == 0, stat(path.string, &named) == 0
+        else {
             return false
         }
         return open.st_ino == named.st_ino && open.st_dev == named.st_dev
     }
 
-    private func open(_ path: String) throws(FileError) {
-        let opened = Glibc.open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o600)
+    private func open(_ path: FilePath) throws(FileError) {
+        let opened = Glibc.open(path.string, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0o600)
         guard opened >= 0 else { throw FileError("open", path, .last) }
         var info = stat()
         guard fstat(opened, &info) == 0, info.st_mode & S_IFMT == S_IFREG else {
@@ -152,13 +154,15 @@ private final class OpenLineFile {
     }
 
     /// The file becomes the older one, and replaces that.
-    private func rotate(_ path: String) throws(FileError) {
+    private func rotate(_ path: FilePath) throws(FileError) {
         close()
-        guard rename(path, path + ".1") == 0 else { throw FileError("rename", path, .last) }
+        guard rename(path.string, path.appendingSuffix(".1").string) == 0 else {
+            throw FileError("rename", path, .last)
+        }
         try open(path)
     }
 
-    private func write(_ bytes: [UInt8], _ path: String) throws(FileError) {
+    private func write(_ bytes: [UInt8], _ path: FilePath) throws(FileError) {
         var written = 0
         while written < bytes.count {
             let count = bytes[written...].withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }

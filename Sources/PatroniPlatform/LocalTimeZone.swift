@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import SystemPackage
 
 package enum LocalTimeZone {
     /// Seconds east of UTC at that time.
@@ -18,9 +19,9 @@ package enum LocalTimeZone {
 
 extension FileReading {
     /// When the file was last written; nil when it can't be asked. Blocking.
-    package static func modificationTime(_ path: String) -> WallTime? {
+    package static func modificationTime(_ path: FilePath) -> WallTime? {
         var status = stat()
-        guard stat(path, &status) == 0 else { return nil }
+        guard stat(path.string, &status) == 0 else { return nil }
         return WallTime(microseconds: Int64(status.st_mtim.tv_sec) * 1_000_000 + Int64(status.st_mtim.tv_nsec) / 1000)
     }
 }

@@ -3,6 +3,7 @@
 import Glibc
 import Logging
 import PatroniSupport
+import SystemPackage
 
 /// Everything a line can tell.
 struct LogRecord: Sendable {
@@ -36,7 +37,7 @@ struct LogRecord: Sendable {
         }
     }
 
-    fileprivate var fileName: String { DurableFile.name(of: file) }
+    fileprivate var fileName: String { FilePath(file).fileName }
 }
 
 /// A format taken apart once, used for every line.

@@ -4,6 +4,7 @@ import Glibc
 import Logging
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// How to log.
 package struct LogOptions: Sendable, Equatable {
@@ -16,7 +17,7 @@ package struct LogOptions: Sendable, Equatable {
     /// Lines are JSON objects with these fields; nil: text in `format`.
     package var fields: LogFields?
     /// Nil: standard error.
-    package var directory: String?
+    package var directory: FilePath?
     package var fileSize = 25_000_000
     package var fileCount = 4
     package var mode: Int?

@@ -4,18 +4,19 @@
 import Glibc
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// Where lines go.
 struct LogTarget: Sendable, Equatable {
     /// Nil: standard error.
-    var directory: String?
+    var directory: FilePath?
     /// A new file begins before this many bytes are passed.
     var fileSize = 25_000_000
     /// How many old files are kept.
     var fileCount = 4
     var mode: Int?
 
-    var path: String? { directory.map { $0 + "/patroni.log" } }
+    var path: FilePath? { directory.map { $0.appending("patroni.log") } }
 }
 
 /// Lines that have not been written yet, as the log's disk or reader is slow.
@@ -116,7 +117,7 @@ private final class LogSink {
 
     private func reopen() {
         guard let path = target.path else { return }
-        let opened = Glibc.open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
+        let opened = Glibc.open(path.string, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
         guard opened >= 0 else {
             put("cannot open \(path): \(String(cString: strerror(errno))); logging to standard error\n")
             return
@@ -142,7 +143,7 @@ private final class LogSink {
         guard let path = target.path else { return }
         close()
         if target.fileCount == 0 {
-            unlink(path)
+            unlink(path.string)
         } else {
             // The work depends on the files that exist, not on the configured number.
             var free = 1
@@ -150,7 +151,7 @@ private final class LogSink {
             for number in stride(from: free - 1, to: 0, by: -1) {
                 rename("\(path).\(number)", "\(path).\(number + 1)")
             }
-            rename(path, "\(path).1")
+            rename(path.string, "\(path).1")
         }
         reopen()
     }

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniClusterModel
 import Synchronization
+import SystemPackage
 
 /// Runs this executable again. The child writes ``LossEvent`` lines to a pipe and is killed when this object is released.
 package final class LossDecoderProcess: Sendable {
@@ -18,7 +19,7 @@ package final class LossDecoderProcess: Sendable {
     package static func stream(_ tail: LostTail) -> AsyncStream<[UInt8]> {
         do throws(Failure) {
             guard let folder = tail.folder else { throw Failure(reason: "the WAL was not kept") }
-            let decoder = try LossDecoderProcess(folder)
+            let decoder = try LossDecoderProcess(FilePath(folder))
             return AsyncStream(unfolding: { await offPool { decoder.read() } }, onCancel: { decoder.kill() })
         } catch {
             return AsyncStream { continuation in
@@ -30,7 +31,7 @@ package final class LossDecoderProcess: Sendable {
 
     private struct Failure: Error { var reason: String }
 
-    private init(_ folder: String) throws(Failure) {
+    private init(_ folder: FilePath) throws(Failure) {
         guard Self.running.load(ordering: .relaxed) < Self.concurrencyLimit else {
             throw Failure(reason: "could not start the decoder: \(Self.concurrencyLimit) decoders are already running")
         }
@@ -39,7 +40,8 @@ package final class LossDecoderProcess: Sendable {
         do throws(SpawnError) {
             // This path still leads to the running version after the package was upgraded.
             process = try DetachedProcess.start(
-                "/proc/self/exe", [Self.argument, folder], environment: environment, output: pipe.writing.descriptor)
+                "/proc/self/exe", [Self.argument, folder.string], environment: environment,
+                output: pipe.writing.descriptor)
         } catch { throw Failure(reason: "\(error)") }
         pipe.writing.close()
         output = pipe.reading

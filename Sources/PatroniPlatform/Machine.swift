@@ -2,12 +2,13 @@
 
 import CPlatform
 import Glibc
+import SystemPackage
 
 /// The user this process runs as.
 package struct SystemUser: Sendable, Hashable {
     package var id: UInt32
     package var name: String
-    package var home: String
+    package var home: FilePath
 
     /// The effective user; nil when the user database has no such id.
     package static var current: SystemUser? { lookUp { getpwuid_r(geteuid(), $0, $1, $2, $3) } }
@@ -27,7 +28,7 @@ package struct SystemUser: Sendable, Hashable {
         defer { buffer.deallocate() }
         guard call(&entry, buffer, size, &result) == 0, let found = result?.pointee else { return nil }
         return SystemUser(
-            id: found.pw_uid, name: String(cString: found.pw_name), home: String(cString: found.pw_dir))
+            id: found.pw_uid, name: String(cString: found.pw_name), home: FilePath(String(cString: found.pw_dir)))
     }
 }
 
@@ -44,20 +45,22 @@ package enum Machine {
     package static var threadID: Int32 { cplatform_gettid() }
 
     /// `~` as the shell means it: HOME, else the user database.
-    package static var home: String { EnvironmentVariables.value("HOME") ?? SystemUser.current?.home ?? "/" }
+    package static var home: FilePath {
+        EnvironmentVariables.value("HOME").map { FilePath($0) } ?? SystemUser.current?.home ?? "/"
+    }
 
-    package static var workingDirectory: String { FileReading.link("/proc/self/cwd") ?? "/" }
+    package static var workingDirectory: FilePath { FileReading.link("/proc/self/cwd") ?? "/" }
 
     /// The descriptor's terminal, if it is one.
     package static func isTerminal(_ descriptor: Int32) -> Bool { isatty(descriptor) == 1 }
 
     /// Finds a program as the shell does: a path with a slash is taken as it is, a name is looked for in PATH.
-    package static func findProgram(_ name: String, searchPath: String? = nil) -> String? {
-        if name.contains("/") { return access(name, X_OK) == 0 ? name : nil }
+    package static func findProgram(_ name: String, searchPath: String? = nil) -> FilePath? {
+        if name.contains("/") { return access(name, X_OK) == 0 ? FilePath(name) : nil }
         let path = searchPath ?? EnvironmentVariables.value("PATH") ?? "/usr/local/bin:/usr/bin:/bin"
         for directory in path.split(separator: ":") {
-            let candidate = "\(directory)/\(name)"
-            if access(candidate, X_OK) == 0 { return candidate }
+            let candidate = FilePath(String(directory)).appending(name)
+            if access(candidate.string, X_OK) == 0 { return candidate }
         }
         return nil
     }

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// A disk, a script or the whole machine may have stood still since a task began; meanwhile the task was called off, or
 /// another member leads. So the code that starts, stops, promotes or writes asks right before it does.
@@ -47,7 +48,7 @@ package final class Permission: Sendable {
 
 /// As ``offPool(_:)``, for changes: a queue or a dead disk may hold them up until the task has been called off.
 package func changeOffPool<Value: Sendable>(
-    _ path: String, _ body: @escaping @Sendable () throws(FileError) -> Value
+    _ path: FilePath, _ body: @escaping @Sendable () throws(FileError) -> Value
 ) async throws(FileError) -> Value {
     let permission = Permission.current
     return try await offPool { () throws(FileError) -> Value in

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import SystemPackage
 
 /// One process as `/proc/PID/stat` shows it.
 package struct ProcessEntry: Sendable, Hashable {
@@ -27,7 +28,9 @@ package struct ProcessEntry: Sendable, Hashable {
 package enum ProcessTable {
     /// Nil when there is no such process.
     package static func entry(_ pid: Int32) -> ProcessEntry? {
-        guard pid > 0, let bytes = try? FileReading.bytes("/proc/\(pid)/stat", limit: 4096) else { return nil }
+        guard pid > 0, let bytes = try? FileReading.bytes(FilePath("/proc/\(pid)/stat"), limit: 4096) else {
+            return nil
+        }
         return parse(bytes)
     }
 
@@ -55,19 +58,19 @@ package enum ProcessTable {
     }
 
     /// The working directory; nil when the process is gone or belongs to another user.
-    package static func workingDirectory(of pid: Int32) -> String? { FileReading.link("/proc/\(pid)/cwd") }
+    package static func workingDirectory(of pid: Int32) -> FilePath? { FileReading.link(FilePath("/proc/\(pid)/cwd")) }
 
     /// The program's file; nil when the process is gone or belongs to another user.
-    package static func executable(of pid: Int32) -> String? {
-        guard let path = FileReading.link("/proc/\(pid)/exe") else { return nil }
+    package static func executable(of pid: Int32) -> FilePath? {
+        guard let path = FileReading.linkText(FilePath("/proc/\(pid)/exe")) else { return nil }
         // After an upgrade of the package the running program's file is gone.
         let mark = " (deleted)"
-        return path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path
+        return FilePath(path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path)
     }
 
     /// The command line; PostgreSQL's backends write their title into the first argument.
     package static func commandLine(of pid: Int32) -> [String] {
-        guard let bytes = try? FileReading.bytes("/proc/\(pid)/cmdline", limit: 65536) else { return [] }
+        guard let bytes = try? FileReading.bytes(FilePath("/proc/\(pid)/cmdline"), limit: 65536) else { return [] }
         return bytes.split(separator: 0, omittingEmptySubsequences: true).map { String(decoding: $0, as: UTF8.self) }
     }
 

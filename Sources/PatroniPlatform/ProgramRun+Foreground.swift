@@ -1,6 +1,7 @@
 // Runs an interactive program, such as an editor or a pager, on the terminal of this process.
 
 import Glibc
+import SystemPackage
 
 extension ProgramRun {
     /// Runs a program without a deadline and returns its exit code, or the negated number of the signal that killed it.
@@ -8,14 +9,14 @@ extension ProgramRun {
     /// The program shares the session, the descriptors and the signal settings of this process, so that it can use the terminal.
     /// `environment` is its complete environment, and `input` replaces its standard input.
     package static func runInForeground(
-        _ executable: String, _ arguments: [String], environment: [String: String], input: String? = nil
+        _ executable: FilePath, _ arguments: [String], environment: [String: String], input: String? = nil
     ) async throws(Errno) -> Int32 {
         // `errno` belongs to the thread that runs the program, so the error is read there.
         try await offPool { () throws(Errno) in try spawnAndWait(executable, arguments, environment, input: input) }
     }
 
     private static func spawnAndWait(
-        _ executable: String, _ arguments: [String], _ environment: [String: String], input: String?
+        _ executable: FilePath, _ arguments: [String], _ environment: [String: String], input: String?
     ) throws(Errno) -> Int32 {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
@@ -24,9 +25,9 @@ extension ProgramRun {
         if input != nil, pipe == nil { throw .last }
         if let pipe { posix_spawn_file_actions_adddup2(&actions, pipe.reading.descriptor, STDIN_FILENO) }
         var child = pid_t()
-        let code = DetachedProcess.withCStrings([executable] + arguments) { arguments in
+        let code = DetachedProcess.withCStrings([executable.string] + arguments) { arguments in
             DetachedProcess.withCStrings(DetachedProcess.assignments(environment)) {
-                posix_spawnp(&child, executable, &actions, nil, arguments, $0)
+                posix_spawnp(&child, executable.string, &actions, nil, arguments, $0)
             }
         }
         if let input, let pipe {

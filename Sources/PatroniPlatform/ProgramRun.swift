@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import SystemPackage
 
 package struct ProgramRun: Sendable {
     /// How long SIGTERM may take before SIGKILL (HA-164).
@@ -54,7 +55,7 @@ package struct ProgramRun: Sendable {
 
     private func start(_ pipes: ProgramPipes) throws(ProgramError) -> ProcessHandle {
         guard let path = Machine.findProgram(executable) else {
-            let isThere = executable.contains("/") && FileReading.exists(executable)
+            let isThere = executable.contains("/") && FileReading.exists(FilePath(executable))
             let reason = isThere ? "\(Errno(EACCES))" : "there is no such program"
             throw .notStarted(executable: executable, reason: reason)
         }

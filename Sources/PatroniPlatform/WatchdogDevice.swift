@@ -2,6 +2,7 @@
 
 import CPlatform
 import Glibc
+import SystemPackage
 
 /// An open watchdog: from `init` on it counts down. Every call may take a while, hardware is slow.
 ///
@@ -14,7 +15,7 @@ package struct WatchdogDevice: Sendable {
         case testing
     }
 
-    package let path: String
+    package let path: FilePath
     package let name: String
     package let takesTimeout: Bool
     /// As the driver says; ``endsCounting()`` tells whether that is true.
@@ -25,14 +26,14 @@ package struct WatchdogDevice: Sendable {
     private let descriptor: Int32
 
     /// What would keep `path` from being opened, as far as that can be told without starting the countdown.
-    package static func problem(with path: String) -> String? {
+    package static func problem(with path: FilePath) -> String? {
         if !FileReading.exists(path) { return "\(path) is not there" }
         return Machine.mayWrite(path) ? nil : "this user may not write to \(path)"
     }
 
-    package init(opening path: String, as driver: Driver) throws(FileError) {
+    package init(opening path: FilePath, as driver: Driver) throws(FileError) {
         // Without O_NONBLOCK, opening a pipe would wait for its reader.
-        let descriptor = open(path, O_WRONLY | O_CLOEXEC | O_NONBLOCK)
+        let descriptor = open(path.string, O_WRONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw FileError("open", path, .last) }
         do throws(FileError) {
             let found = try Self.describe(descriptor, path, driver)
@@ -80,12 +81,12 @@ package struct WatchdogDevice: Sendable {
     /// Ends the countdown, if anything can. The device is closed in any case.
     package func stop() throws(FileError) { try Self.stop(descriptor, path) }
 
-    private static func stop(_ descriptor: Int32, _ path: String) throws(FileError) {
+    private static func stop(_ descriptor: Int32, _ path: FilePath) throws(FileError) {
         defer { close(descriptor) }
         try write("V", descriptor, path)
     }
 
-    private static func write(_ text: String, _ descriptor: Int32, _ path: String) throws(FileError) {
+    private static func write(_ text: String, _ descriptor: Int32, _ path: FilePath) throws(FileError) {
         var rest = Array(text.utf8)[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
@@ -95,7 +96,7 @@ package struct WatchdogDevice: Sendable {
         }
     }
 
-    private static func timeout(_ descriptor: Int32, _ path: String) throws(FileError) -> Int {
+    private static func timeout(_ descriptor: Int32, _ path: FilePath) throws(FileError) -> Int {
         var seconds: Int32 = 0
         guard cplatform_watchdog_timeout(descriptor, &seconds) == 0 else {
             throw FileError("ask for the timeout of", path, .last)
@@ -104,7 +105,7 @@ package struct WatchdogDevice: Sendable {
     }
 
     private static func describe(
-        _ descriptor: Int32, _ path: String, _ driver: Driver
+        _ descriptor: Int32, _ path: FilePath, _ driver: Driver
     ) throws(FileError) -> (name: String, takesTimeout: Bool, canBeStopped: Bool) {
         if driver == .testing { return ("Watchdog test harness", true, true) }
         var found = cplatform_watchdog()

@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Files and log of one agent; a simulator has its own.
 package protocol AgentHost: Sendable {
@@ -12,16 +13,16 @@ package protocol AgentHost: Sendable {
     /// Keeps the dynamic configuration beside the data; the problem when it could not.
     func remember(_ copy: ConfigurationKeeper.Copy, by deadline: Moment, time: any TimeSource) async -> String?
     /// Keeps a standby's seal beside the data; the problem when it could not.
-    func keep(_ seal: Seal, of member: MemberName, in directory: String, by deadline: Moment, time: any TimeSource)
+    func keep(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
         async
         -> String?
-    func keptSeal(of member: MemberName, in directory: String) async -> Seal?
+    func keptSeal(of member: MemberName, in directory: FilePath) async -> Seal?
     /// Keeps the lease for this member's next agent; nil removes the note. False when that could not be done.
-    func keep(_ note: LeaseNote?, in directory: String, by deadline: Moment, time: any TimeSource) async -> Bool
-    func keptLease(of member: MemberName, in directory: String) async -> LeaseNote?
+    func keep(_ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
+    func keptLease(of member: MemberName, in directory: FilePath) async -> LeaseNote?
     /// That this cluster has had other members, kept beside the data; the problem when it could not.
-    func noteOthers(in directory: String, by deadline: Moment, time: any TimeSource) async -> String?
-    func hasHadOthers(in directory: String) async -> Bool
+    func noteOthers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
+    func hasHadOthers(in directory: FilePath) async -> Bool
     func configureLog(_ options: LogOptions)
     var logBacklog: LogBacklog { get }
     /// Tells the service manager. Does not wait.

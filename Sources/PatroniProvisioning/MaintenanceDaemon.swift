@@ -4,6 +4,7 @@ import Logging
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// It is separate from the agent because it requires root, and because a witness has no agent. The cluster runs without it.
 struct MaintenanceDaemon {
@@ -63,7 +64,7 @@ struct MaintenanceDaemon {
 
     private func renewCertificates() async throws(MachineFailure) {
         // etcd and the agent detect new files, but PostgreSQL needs a reload. The marker outlasts a failure of this process.
-        let marker = DurableFile.directory(of: EtcdReport.path(scope: machine.scope)) + "/reload-pending"
+        let marker = FilePath(EtcdReport.path(scope: machine.scope)).parent.appending("reload-pending")
         if try certificates.isRenewalDue() {
             if machine.role != .witness || CertificateAuthority(host: host).hasKey {
                 try OwnedFile.write(marker, "", for: .owner)
@@ -132,7 +133,9 @@ struct MaintenanceDaemon {
         if etcdProcess.flatMap({ ProcessTable.entry($0) })?.name != "etcd" {
             etcdProcess = try? await host.services.mainProcess(of: Services.etcd)
         }
-        guard let etcdProcess, FileReading.link("/proc/\(etcdProcess)/exe")?.hasSuffix(" (deleted)") == true else {
+        guard let etcdProcess,
+            FileReading.linkText(FilePath("/proc/\(etcdProcess)/exe"))?.hasSuffix(" (deleted)") == true
+        else {
             return nil
         }
         return await EtcdUpgradePath.installedVersion(host.tools)
@@ -143,7 +146,7 @@ struct MaintenanceDaemon {
         report.troubles += failures.values.sorted()
         for trouble in seen.troubles where !loggedTroubles.contains(trouble) { log.warning("\(trouble)") }
         loggedTroubles = seen.troubles
-        write(report.json.text() + "\n", to: EtcdReport.path(scope: machine.scope))
+        write(report.json.text() + "\n", to: FilePath(EtcdReport.path(scope: machine.scope)))
     }
 
     /// `survey` is nil if no etcd member responds.
@@ -156,10 +159,10 @@ struct MaintenanceDaemon {
             let total = survey?.voters.count ?? StoreFile(layout: host.layout).urls.count
             metrics.voters = (total, survey?.voters.count(where: \.isWell) ?? 0)
         }
-        write(metrics.text, to: EtcdReport.metricsPath(scope: machine.scope))
+        write(metrics.text, to: FilePath(EtcdReport.metricsPath(scope: machine.scope)))
     }
 
-    private func write(_ text: String, to path: String) {
+    private func write(_ text: String, to path: FilePath) {
         do throws(MachineFailure) { try OwnedFile.write(path, text, for: .all) } catch { log.error("\(error)") }
     }
 }

@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -18,7 +19,7 @@ import Testing
     init() throws {
         directory = try ScratchDirectory()
         try directory.write("", to: "dcs.db")
-        let connection = try SQLiteConnection(path: path)
+        let connection = try SQLiteConnection(path: FilePath(path))
         for statement in try Fixture("1e52079b/embedded.sql").text().split(separator: ";\n") {
             try connection.execute(String(statement))
         }
@@ -30,7 +31,7 @@ import Testing
             scope: "demo", name: "a", restAPI: RestAPISettings(listen: local, connectAddress: local),
             postgres: PostgresSettings(
                 listenAddresses: "", port: 1, connectAddress: local, dataDirectory: "", passfile: ""),
-            store: .embedded(EmbeddedStoreSettings(path: path)))
+            store: .embedded(EmbeddedStoreSettings(path: FilePath(path))))
         let dcs = try StoreFactory.make(
             configuration: configuration, isControl: false, time: SystemTime(), logger: Logger(label: "test"),
             environment: [:])
@@ -42,7 +43,7 @@ import Testing
     }
 
     @Test func `every key is decoded and encoded again with the same keys and values`() throws {
-        let rows = try SQLiteConnection(path: path).query("SELECT path, value FROM keys") { row in
+        let rows = try SQLiteConnection(path: FilePath(path)).query("SELECT path, value FROM keys") { row in
             (String(row.text(0).trimmingPrefix("/service/demo/")), row.text(1))
         }
         let stored = Dictionary(uniqueKeysWithValues: rows)

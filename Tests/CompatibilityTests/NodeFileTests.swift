@@ -2,6 +2,7 @@
 
 import PatroniDCS
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -9,7 +10,7 @@ import Testing
 
 @Suite("Files of a provisioned node") struct NodeFileTests {
     private let directory: ScratchDirectory
-    private var layout: Layout { Layout(root: directory.path) }
+    private var layout: Layout { Layout(root: FilePath(directory.path)) }
 
     init() throws { directory = try ScratchDirectory() }
 
@@ -51,7 +52,8 @@ import Testing
     @Test func `the etcd membership`() throws {
         let text = try Fixture("647a002b/membership.json").text()
         try directory.write(text, to: "var/lib/patroni/shop.membership.json")
-        let membership = try #require(EtcdMembership.read(directory.path + EtcdMembership.path(scope: "shop")))
+        let membership = try #require(
+            EtcdMembership.read(FilePath(directory.path).appending(EtcdMembership.path(scope: "shop").components)))
         #expect(membership.json.text(.spaced) + "\n" == text)
     }
 }

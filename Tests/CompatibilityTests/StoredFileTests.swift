@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 import PatroniWAL
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -15,7 +16,7 @@ import Testing
 @Suite("Files of the agent") struct StoredFileTests {
     private let directory: ScratchDirectory
     private var dataDirectory: String { directory.path + "/data" }
-    private var layout: UpgradeLayout { UpgradeLayout(dataDirectory: dataDirectory) }
+    private var layout: UpgradeLayout { UpgradeLayout(dataDirectory: FilePath(dataDirectory)) }
 
     init() throws { directory = try ScratchDirectory() }
 
@@ -46,8 +47,8 @@ import Testing
     @Test func `the table definitions that preceded the catalog`() throws {
         let text = try Fixture("1e52079b/tables.json").text()
         let rewritten = try directory.rewrite(
-            text, as: "tables.json", read: { try KeptTables(in: directory.path) },
-            write: { try $0.write(in: directory.path) })
+            text, as: "tables.json", read: { try KeptTables(in: FilePath(directory.path)) },
+            write: { try $0.write(in: FilePath(directory.path)) })
         let (old, new) = (try JSON.parse(text)["files"], try JSON.parse(rewritten)["files"])
         #expect(try #require(old).paths(missingFrom: new) == [])
     }
@@ -72,14 +73,14 @@ import Testing
     @Test func `the bin_dir override after an upgrade`() throws {
         let text = try Fixture("1e52079b/data.bin_dir").text()
         try directory.write(text, to: "data.bin_dir")
-        #expect(ProgramsNote.read(dataDirectory)?.text == text)
+        #expect(ProgramsNote.read(FilePath(dataDirectory))?.text == text)
     }
 
     @Test func `the record of an unfinished clone`() throws {
         let text = try Fixture("647a002b/data.copying").text()
         let rewritten = try directory.rewrite(
-            text, as: "data.copying", read: { CopyRecord.read(dataDirectory) },
-            write: { try $0?.write(dataDirectory) })
+            text, as: "data.copying", read: { CopyRecord.read(FilePath(dataDirectory)) },
+            write: { try $0?.write(FilePath(dataDirectory)) })
         #expect(rewritten == text)
     }
 }

@@ -1,6 +1,7 @@
 // A real Consul that is its own server, on free ports.
 
 import PatroniPlatform
+import SystemPackage
 
 struct Consul: Sendable {
     /// Nil where `scripts/install-dependencies` could not fetch it.
@@ -18,7 +19,7 @@ struct Consul: Sendable {
         let daemon = try Daemon(
             "consul",
             command: lab.asUser + [
-                program ?? "consul", "agent", "-server", "-bootstrap-expect=1", "-data-dir=\(folder)/consul",
+                program?.string ?? "consul", "agent", "-server", "-bootstrap-expect=1", "-data-dir=\(folder)/consul",
                 "-bind=127.0.0.1", "-client=127.0.0.1", "-disable-host-node-id", "-config-file=\(folder)/consul.hcl",
             ], logFile: "\(folder)/consul.log")
         try await eventually("consul answers") {

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import Synchronization
+import SystemPackage
 
 /// A started program, its output going to a log file.
 final class Daemon: Sendable {
@@ -21,7 +22,7 @@ final class Daemon: Sendable {
         var variables = ["PATH": "/usr/local/bin:/usr/bin:/bin", "LANG": "C.UTF-8", "HOME": "/tmp"]
         variables.merge(environment) { $1 }
         handle = try DetachedProcess.start(
-            command[0], Array(command.dropFirst()), environment: variables, output: log, errorOutput: log)
+            FilePath(command[0]), Array(command.dropFirst()), environment: variables, output: log, errorOutput: log)
     }
 
     func send(_ signal: Int32) { _ = try? handle.send(signal) }

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import Synchronization
+import SystemPackage
 
 /// One implementation under test: how to start its agent and its control command.
 struct Implementation: Sendable, Hashable {
@@ -24,7 +25,7 @@ struct Lab: Sendable {
 
     /// The absolute path as a relative one from the working directory.
     static func seenFromHere(_ path: String) -> String {
-        let depth = Machine.workingDirectory.split(separator: "/").count
+        let depth = Machine.workingDirectory.components.count
         return String(repeating: "../", count: depth) + path.dropFirst()
     }
 

@@ -1,6 +1,7 @@
 // Behaviour that Spilo and the operators of Crunchy Data and Percona depend on.
 
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 extension IntegrationTests {
@@ -32,7 +33,7 @@ extension IntegrationTests {
                 try await cluster.waitForStreaming(first)
                 for member in cluster.members {
                     let copy = member.dataDirectory + "/patroni.dynamic.json"
-                    try await eventually("\(copy) exists") { FileReading.exists(copy) ? true : nil }
+                    try await eventually("\(copy) exists") { FileReading.exists(FilePath(copy)) ? true : nil }
                     // Temporary files are private until their mode is set.
                     let unreadable = try await Shell.run(
                         "find \(member.dataDirectory) ! -perm -g=r ! -name '*.??????' ! -name '*.new'")
@@ -63,7 +64,7 @@ extension IntegrationTests {
                 """,
             ]
             for (name, text) in scripts {
-                try AtomicFile.write("\(cluster.folder)/\(name)", "#!/bin/sh -e\n\(text)\n", mode: 0o755)
+                try AtomicFile.write(FilePath("\(cluster.folder)/\(name)"), "#!/bin/sh -e\n\(text)\n", mode: 0o755)
             }
             var options = ClusterOptions()
             options.bootstrap = [

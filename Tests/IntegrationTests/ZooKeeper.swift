@@ -1,11 +1,12 @@
 // A real ZooKeeper of one server, on a free port.
 
 import PatroniPlatform
+import SystemPackage
 
 struct ZooKeeper: Sendable {
     private static let library = "/usr/share/java/zookeeper.jar"
     /// Nil where Debian's package isn't installed.
-    static let java = FileReading.exists(library) ? Machine.findProgram("java") : nil
+    static let java = FileReading.exists(FilePath(library)) ? Machine.findProgram("java") : nil
 
     let port: Int
     let daemon: Daemon
@@ -20,7 +21,7 @@ struct ZooKeeper: Sendable {
         let daemon = try Daemon(
             "zookeeper",
             command: lab.asUser + [
-                java ?? "java", "-Xmx96m", "-XX:+UseSerialGC", "-cp", library,
+                java?.string ?? "java", "-Xmx96m", "-XX:+UseSerialGC", "-cp", library,
                 "org.apache.zookeeper.server.quorum.QuorumPeerMain", "\(folder)/zookeeper.cfg",
             ], logFile: "\(folder)/zookeeper.log")
         try await eventually("ZooKeeper answers") {

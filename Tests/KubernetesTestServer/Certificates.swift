@@ -2,6 +2,7 @@
 
 import NIOSSL
 import PatroniPlatform
+import SystemPackage
 
 /// What the server could not do to begin with.
 package struct TestServerError: Error, CustomStringConvertible {
@@ -32,7 +33,7 @@ struct Certificates: Sendable {
             """
         let shell = try DetachedProcess.start("/bin/sh", ["-c", script], environment: ["PATH": "/usr/bin:/bin"])
         await shell.waitForExit()
-        guard FileReading.exists(folder + "/server.crt") else {
+        guard FileReading.exists(FilePath(folder + "/server.crt")) else {
             throw TestServerError(description: "openssl failed, see \(folder)/openssl.log")
         }
         authorityFile = folder + "/ca.crt"

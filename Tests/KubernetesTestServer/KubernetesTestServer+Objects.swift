@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 extension KubernetesTestServer {
     private func key(_ resource: String, _ name: String, _ namespace: String?) throws -> ObjectKey {

@@ -6,6 +6,7 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// How a test server is set up.
 package struct KubernetesTestOptions: Sendable {

@@ -6,6 +6,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 struct TestClient: Sendable {
     let base: String
@@ -14,7 +15,7 @@ struct TestClient: Sendable {
 
     init(_ address: Endpoint, authority: String, token: String?) throws {
         var tls = ClientTLSSettings()
-        tls.authorities = authority
+        tls.authorities = FilePath(authority)
         // The certificate names the service; the single API servers are reached by address.
         tls.verifiesHostname = false
         http = try HTTPTransport(tls: tls)

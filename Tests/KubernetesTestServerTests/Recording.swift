@@ -3,6 +3,7 @@
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 /// One line of a recording.
@@ -12,7 +13,8 @@ struct Exchange: Sendable, CustomTestStringConvertible {
 
     static func all(in file: String) throws -> [Exchange] {
         let folder = "/" + #filePath.split(separator: "/").dropLast().joined(separator: "/") + "/Recordings"
-        return try FileReading.text("\(folder)/\(file).jsonl").split(separator: "\n").enumerated().map { index, line in
+        return try FileReading.text(FilePath("\(folder)/\(file).jsonl")).split(separator: "\n").enumerated().map {
+            index, line in
             Exchange(json: try #require(try JSON.parse(String(line)).object), number: index + 1)
         }
     }

@@ -5,6 +5,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniAgent
@@ -14,12 +15,12 @@ import Testing
     private func withFolders(_ body: (_ programs: String, _ data: String) async throws -> Void) async throws {
         var template = Array("\(EnvironmentVariables.value("TMPDIR") ?? "/tmp")/patroni-check.XXXXXX".utf8CString)
         let folder = String(cString: try #require(mkdtemp(&template)))
-        defer { try? FileTree.remove(folder) }
+        defer { try? FileTree.remove(FilePath(folder)) }
         let (programs, data) = (folder + "/bin", folder + "/data")
-        try FileTree.create(programs)
+        try FileTree.create(FilePath(programs))
         for name in ["pg_ctl", "initdb", "pg_controldata", "pg_basebackup", "postgres", "pg_isready"] {
             try AtomicFile.write(
-                "\(programs)/\(name)", "#!/bin/sh\necho 'postgres (PostgreSQL) 15.3 (Debian)'\n", mode: 0o755)
+                FilePath("\(programs)/\(name)"), "#!/bin/sh\necho 'postgres (PostgreSQL) 15.3 (Debian)'\n", mode: 0o755)
         }
         try await body(programs, data)
     }
@@ -44,26 +45,26 @@ import Testing
             let settings: JSONObject = ["bin_dir": .string(programs), "data_dir": .string(data)]
             #expect(await check(settings) == [])
 
-            try FileTree.create(data)
+            try FileTree.create(FilePath(data))
             #expect(await check(settings) == [])
-            try AtomicFile.write(data + "/stray", "")
+            try AtomicFile.write(FilePath(data + "/stray"), "")
             let prefix = "postgresql.data_dir \(data) didn't pass validation: "
             #expect(await check(settings) == [prefix + "doesn't look like a valid data directory"])
-            try AtomicFile.write(data + "/PG_VERSION", "14\n")
+            try AtomicFile.write(FilePath(data + "/PG_VERSION"), "14\n")
             #expect(
                 await check(settings) == [
                     prefix + "data dir for the cluster is not empty, but doesn't contain \"pg_wal\" directory"
                 ])
-            try FileTree.create(data + "/pg_wal")
+            try FileTree.create(FilePath(data + "/pg_wal"))
             #expect(
                 await check(settings) == [
                     prefix + "data_dir directory postgresql version (14) doesn't match with 'postgres --version' output"
                         + " (15)"
                 ])
-            try AtomicFile.write(data + "/PG_VERSION", "15\n")
+            try AtomicFile.write(FilePath(data + "/PG_VERSION"), "15\n")
             #expect(await check(settings) == [])
 
-            try DurableFile.remove(programs + "/initdb")
+            try DurableFile.remove(FilePath(programs + "/initdb"))
             #expect(await check(settings) == ["postgresql.bin_dir  does not contain 'initdb' in '\(programs)'"])
             let renamed = settings.patched(with: ["bin_name": ["initdb": "pg_ctl"]])
             #expect(await check(renamed) == [])

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniAgent
@@ -70,8 +71,8 @@ import Testing
         let isCreated = mkdtemp(&template) != nil
         try #require(isCreated)
         let directory = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        defer { try? FileTree.remove(directory) }
-        try AtomicFile.write(directory + "/script", text, mode: 0o755)
+        defer { try? FileTree.remove(FilePath(directory)) }
+        try AtomicFile.write(FilePath(directory + "/script"), text, mode: 0o755)
         let found = try findings(postgres: ["pre_promote": .string(directory + "/script")])
         #expect(found.map(\.verdict) == [isUsable ? .good : .bad])
     }

@@ -3,6 +3,7 @@
 
 import PatroniConfiguration
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniAgent

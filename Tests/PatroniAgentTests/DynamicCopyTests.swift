@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -14,12 +15,14 @@ import Testing
         let alpha = try await rig.member("alpha")
         let path = rig.data("alpha") + "/patroni.dynamic.json"
         // A file cannot replace a directory.
-        try FileTree.create(path)
+        try FileTree.create(FilePath(path))
         await alpha.server.place(.primary, control: .inProduction)
         try await rig.running(alpha) {
             try await rig.eventually("the write fails") { await alpha.agent.configuration.copyFailedAt != nil }
-            try FileTree.remove(path)
-            try await rig.eventually("the copy is written") { (try? FileReading.text(path))?.contains("ttl") == true }
+            try FileTree.remove(FilePath(path))
+            try await rig.eventually("the copy is written") {
+                (try? FileReading.text(FilePath(path)))?.contains("ttl") == true
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -32,7 +33,7 @@ import Testing
     private func waitForNote(_ rig: Rig, _ member: RigMember, _ isSo: @Sendable (LeaseNote) -> Bool) async throws {
         let (name, host) = (member.server.name, RealHost())
         try await rig.eventually("the lease is noted for the next agent") {
-            await host.keptLease(of: name, in: rig.data(name)).map(isSo) ?? false
+            await host.keptLease(of: name, in: FilePath(rig.data(name))).map(isSo) ?? false
         }
     }
 
@@ -97,7 +98,7 @@ import Testing
         try await rig.running(beta) {
             try await rig.eventually("both are in the map, and the next agent would know it") {
                 _ = await alpha.probe.runCycle()
-                let circle = await RealHost().keptLease(of: "alpha", in: rig.data("alpha"))?.circle
+                let circle = await RealHost().keptLease(of: "alpha", in: FilePath(rig.data("alpha")))?.circle
                 return circle?.keys.sorted() == ["beta"]
             }
             alpha.store.line = .silent

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -24,7 +25,8 @@ import Testing
                 #expect(cluster.configuration?.values["ttl"] == 20)
                 for name: MemberName in ["alpha", "beta"] {
                     try await rig.eventually("\(name) keeps a copy of the configuration") {
-                        (try? FileReading.text(rig.data(name) + "/patroni.dynamic.json"))?.contains("loop_wait") == true
+                        (try? FileReading.text(FilePath(rig.data(name) + "/patroni.dynamic.json")))?.contains(
+                            "loop_wait") == true
                     }
                 }
                 #expect(await beta.server.did == ["clone from alpha", "start"])

@@ -9,6 +9,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -62,7 +63,7 @@ private final class Webhook: RequestHandler {
         let sender = sender(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$@\" > \(file)' told"))
         sender.tell(notice)
         await sender.drain()
-        #expect(try FileReading.text(file) == "leader_changed,beta,batman,beta leads after alpha,")
+        #expect(try FileReading.text(FilePath(file)) == "leader_changed,beta,batman,beta leads after alpha,")
     }
 
     @Test func `without settings nothing is sent, not even after they are added`() async throws {
@@ -73,6 +74,6 @@ private final class Webhook: RequestHandler {
         sender.follow(NotificationSettings(command: "sh -c 'printf \"%s,\" \"$1\" >> \(file)' told"))
         sender.tell(Notice(.redundancyLost, "beta", "no standby could replace beta if it failed"))
         await sender.drain()
-        #expect(try FileReading.text(file) == "redundancy_lost,")
+        #expect(try FileReading.text(FilePath(file)) == "redundancy_lost,")
     }
 }

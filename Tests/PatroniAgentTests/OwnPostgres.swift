@@ -5,6 +5,7 @@ import Logging
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -28,7 +29,7 @@ struct OwnPostgres {
         directory = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         if geteuid() == 0, let user = SystemUser.named("postgres") { _ = chown(directory, user.id, gid_t.max) }
         let installed = InstalledServer.folder
-        var programs = PostgresPrograms(binDirectory: try Self.slowPrograms(installed, directory + "/bin"))
+        var programs = PostgresPrograms(binDirectory: try FilePath(Self.slowPrograms(installed, directory + "/bin")))
         if geteuid() == 0 {
             programs.prefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
         }
@@ -62,17 +63,17 @@ struct OwnPostgres {
 
     /// PostgreSQL's programs, with a postmaster that takes two seconds to start: time enough to call it off.
     private static func slowPrograms(_ installed: String, _ directory: String) throws -> String {
-        try FileTree.create(directory, mode: 0o755)
-        for name in try FileReading.names(in: installed) where name != "postgres" {
+        try FileTree.create(FilePath(directory), mode: 0o755)
+        for name in try FileReading.names(in: FilePath(installed)) where name != "postgres" {
             symlink("\(installed)/\(name)", "\(directory)/\(name)")
         }
         let script = "case \"$*\" in *--config-file=*) sleep 2;; esac\nexec \(installed)/postgres \"$@\"\n"
-        try AtomicFile.write(directory + "/postgres", "#!/bin/sh\n" + script, mode: 0o755)
+        try AtomicFile.write(FilePath(directory + "/postgres"), "#!/bin/sh\n" + script, mode: 0o755)
         return directory
     }
 
     func remove() async {
         try? await database.server.postmaster.stop(.immediate, by: SystemTime().now + .seconds(10))
-        try? FileTree.remove(directory)
+        try? FileTree.remove(FilePath(directory))
     }
 }

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniConfiguration
+import SystemPackage
 import Testing
 
 @testable import PatroniAgent

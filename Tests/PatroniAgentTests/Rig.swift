@@ -8,6 +8,7 @@ import PatroniDCS
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniAgent
@@ -60,7 +61,7 @@ final class Rig: Sendable {
     }
 
     deinit {
-        try? FileTree.remove(directory)
+        try? FileTree.remove(FilePath(directory))
     }
 
     func data(_ name: MemberName) -> String { "\(directory)/\(name)" }

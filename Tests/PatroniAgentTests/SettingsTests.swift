@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -57,7 +58,7 @@ import Testing
             touch \(lab.directory)/data/asked
             while [ ! -e \(lab.directory)/data/go ]; do sleep 0.1; done
             """
-        try AtomicFile.write(lab.directory + "/script", script, mode: 0o755)
+        try AtomicFile.write(FilePath(lab.directory + "/script"), script, mode: 0o755)
         var bootstrap = BootstrapSettings()
         bootstrap.method = "restored"
         bootstrap.methods = [
@@ -65,15 +66,15 @@ import Testing
         ]
         bootstrap.postBootstrap = "\(lab.directory)/script"
         async let making: Void = lab.database.server.bootstrapper.bootstrap(bootstrap)
-        try await eventually("the script runs") { FileReading.exists("\(lab.directory)/data/asked") }
+        try await eventually("the script runs") { FileReading.exists(FilePath("\(lab.directory)/data/asked")) }
         var settings = lab.settings
         settings.parameters["work_mem"] = "5MB"
         await lab.database.server.configuration.apply(settings, cluster: ClusterSettings(), force: true)
-        #expect(try FileReading.text(access).contains("samehost"))
-        try AtomicFile.write("\(lab.directory)/data/go", "")
+        #expect(try FileReading.text(FilePath(access)).contains("samehost"))
+        try AtomicFile.write(FilePath("\(lab.directory)/data/go"), "")
         try await making
-        #expect(try !FileReading.text(access).contains("samehost"))
-        #expect(try FileReading.text("\(lab.directory)/data/postgresql.conf").contains("work_mem = '5MB'"))
+        #expect(try !FileReading.text(FilePath(access)).contains("samehost"))
+        #expect(try FileReading.text(FilePath("\(lab.directory)/data/postgresql.conf")).contains("work_mem = '5MB'"))
         await lab.remove()
     }
 }

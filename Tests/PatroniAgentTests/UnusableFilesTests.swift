@@ -6,6 +6,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 import Testing
 
 @testable import PatroniAgent

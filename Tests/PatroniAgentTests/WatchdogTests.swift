@@ -7,6 +7,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -67,7 +68,9 @@ private struct Leashed: LeaseGuard {
         until end: Moment? = nil
     ) -> WatchdogOrder {
         var settings = WatchdogSettings()
-        (settings.mode, settings.device, settings.driver, settings.safetyMargin) = (mode, pipe.path, .testing, margin)
+        (settings.mode, settings.device, settings.driver, settings.safetyMargin) = (
+            mode, FilePath(pipe.path), .testing, margin
+        )
         var cluster = ClusterSettings()
         (cluster.ttl, cluster.loopWait) = (.seconds(ttl), .seconds(loopWait))
         return WatchdogOrder(settings, cluster, leadsUntil: end)
@@ -90,7 +93,7 @@ private struct Leashed: LeaseGuard {
         #expect(short?.saw == "the watchdog's timeout would be 9 s, less than loop_wait (10 s)")
         #expect(short?.remedy.contains("raise ttl") == true)
         var missing = order()
-        missing.settings.device = "\(directory)/none"
+        missing.settings.device = FilePath("\(directory)/none")
         #expect(missing.problem?.saw == "\(directory)/none is not there")
         #expect(missing.problem?.remedy.contains("modprobe softdog") == true)
     }
@@ -194,7 +197,7 @@ private struct Leashed: LeaseGuard {
         _ = keeper.tend(order, at: start)
         #expect(keeper.problem(order, at: start)?.saw.hasPrefix("could not find out about /dev/null") == true)
         #expect(keeper.problem(order, at: start + .seconds(61)) == nil)
-        order.settings.device = pipe.path
+        order.settings.device = FilePath(pipe.path)
         order.settings.driver = .testing
         _ = keeper.tend(order, at: start + .seconds(1))
         #expect(keeper.isCounting && keeper.problem(order, at: start + .seconds(1)) == nil)
@@ -203,7 +206,7 @@ private struct Leashed: LeaseGuard {
     @Test func `where it is required and missing, nobody is promoted and nobody goes on leading`() async throws {
         let rig = try await Rig()
         var settings = WatchdogSettings()
-        (settings.mode, settings.device) = (.automatic, "\(directory)/none")
+        (settings.mode, settings.device) = (.automatic, FilePath("\(directory)/none"))
         let dog = WatchdogGuard(settings, ClusterSettings(), time: rig.time, log: Self.log)
         let (alpha, beta) = (
             try await rig.member("alpha", leaseGuard: Leashed(dog: dog, settings: nil)), try await rig.member("beta")
@@ -225,7 +228,7 @@ private struct Leashed: LeaseGuard {
     @Test func `a device that is named after a failed start is fed at once, and stopped with the lease`() async throws {
         let rig = try await Rig()
         var missing = order(mode: .automatic).settings
-        missing.device = "\(directory)/none"
+        missing.device = FilePath("\(directory)/none")
         let dog = WatchdogGuard(missing, ClusterSettings(), time: rig.time, log: Self.log)
         var text = ""
         func hears(_ what: String) -> Bool {

@@ -4,6 +4,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniConfiguration

@@ -5,6 +5,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniConfiguration
@@ -167,9 +168,9 @@ func problems(_ patch: String) throws -> [String] {
         ])
         let place = ProcessPlace(home: "/home/x", workingDirectory: "/w/x")
         let postgres = try AgentConfiguration(local: local, at: place).postgres
-        #expect(postgres.dataDirectory == path)
-        #expect(postgres.configDirectory == path)
-        #expect(postgres.binDirectory == path)
+        #expect(postgres.dataDirectory.string == path)
+        #expect(postgres.configDirectory.string == path)
+        #expect(postgres.binDirectory.string == path)
     }
 
     @Test func `defaults are Patroni's`() throws {

@@ -6,6 +6,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniConfiguration

@@ -4,6 +4,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniConfiguration
@@ -16,10 +17,10 @@ import Testing
         init(_ files: [String: String]) throws {
             var template = Array("/tmp/patroni-sources-XXXXXX".utf8CString)
             path = String(cString: try #require(mkdtemp(&template)))
-            for (name, text) in files { try AtomicFile.write("\(path)/\(name)", text) }
+            for (name, text) in files { try AtomicFile.write(FilePath("\(path)/\(name)"), text) }
         }
 
-        deinit { try? FileTree.remove(path) }
+        deinit { try? FileTree.remove(FilePath(path)) }
     }
 
     private func load(_ path: String?, _ environment: [String: String] = [:]) throws -> JSONObject {
@@ -46,7 +47,7 @@ import Testing
             "b.yaml": "{name: two, log: {level: INFO}}", "a.yml": "{scope: batman, name: one, log: {dir: /x}}",
             "c.YML": "{name: three}", "d.conf": "{name: four}",
         ])
-        try FileTree.create(folder.path + "/z.yml", mode: 0o755)
+        try FileTree.create(FilePath(folder.path + "/z.yml"), mode: 0o755)
         #expect(
             try load(folder.path) == ["scope": "batman", "name": "two", "log": ["dir": "/x", "level": "INFO"]])
     }

@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniConfiguration
@@ -9,7 +10,7 @@ import Testing
 @Suite struct VariableFactTests {
     @Test func `each variable means its setting`() throws {
         let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        let text = try FileReading.text("\(root)/Tests/Facts/VariableFactTests.tsv")
+        let text = try FileReading.text(FilePath("\(root)/Tests/Facts/VariableFactTests.tsv"))
         let rows = text.split(separator: "\n").filter { !$0.hasPrefix("#") }.map {
             $0.split(separator: "\t").map(String.init)
         }

@@ -3,6 +3,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniConfiguration

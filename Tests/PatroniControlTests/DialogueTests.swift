@@ -10,6 +10,7 @@ import PatroniDCS
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -176,8 +177,8 @@ private final class ClusterOnPaper: Sendable {
 
     @Test func `a new configuration comes first, then a patch, then single values`() async throws {
         let cluster = try await ClusterOnPaper(["ttl": 30, "loop_wait": 10])
-        try AtomicFile.write(cluster.folder + "/new", "{ttl: 40, retry_timeout: 5}")
-        try AtomicFile.write(cluster.folder + "/patch", "{ttl: 50, loop_wait: 3}")
+        try AtomicFile.write(FilePath(cluster.folder + "/new"), "{ttl: 40, retry_timeout: 5}")
+        try AtomicFile.write(FilePath(cluster.folder + "/patch"), "{ttl: 50, loop_wait: 3}")
         let run = await cluster.run(
             [
                 "edit-config", "-q", "--force", "-s", "loop_wait=4", "--apply", cluster.folder + "/patch", "--replace",

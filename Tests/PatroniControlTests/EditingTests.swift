@@ -3,6 +3,7 @@
 
 import Glibc
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniClusterModel

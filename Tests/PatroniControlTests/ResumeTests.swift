@@ -8,6 +8,7 @@ import PatroniDCS
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -60,7 +61,7 @@ private struct InteractiveTerminal: Terminal {
     ) async throws {
         var template = Array("/tmp/patronictl-XXXXXX".utf8CString)
         let directory = String(cString: try #require(mkdtemp(&template)))
-        defer { try? FileTree.remove(directory) }
+        defer { try? FileTree.remove(FilePath(directory)) }
         let control = try ControlConfiguration(local: ["embedded": ["path": .string("\(directory)/store")]])
         var agent = control.storeConfiguration(scope: "demo", group: nil)
         agent.name = "beta"

@@ -3,6 +3,7 @@
 import FoundationEssentials
 import Glibc
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -12,21 +13,21 @@ import Testing
     private let root = "\(FileManager.default.temporaryDirectory.path)/patronictl-\(UUID())"
 
     private func write(_ path: String, scope: String) throws {
-        try FileTree.create(DurableFile.directory(of: root + path))
-        try AtomicFile.write(root + path, "scope: \(scope)\nembedded: {path: \(root)/store}\n")
+        try FileTree.create(FilePath(root + path).parent)
+        try AtomicFile.write(FilePath(root + path), "scope: \(scope)\nembedded: {path: \(root)/store}\n")
     }
 
     private func list(_ options: [String] = [], _ environment: [String: String] = [:]) async -> String {
         let terminal = ScriptedTerminal([])
         _ = await ControlProgram.run(
             options + ["list"], environment: environment.merging(["HOME": root]) { own, _ in own }, terminal: terminal,
-            systemDirectory: root + "/etc")
+            systemDirectory: FilePath(root + "/etc"))
         return terminal.output + terminal.complaints
     }
 
     @Test func `every other source takes precedence`() async throws {
-        defer { try? FileTree.remove(root) }
-        try FileTree.create(root + "/etc")
+        defer { try? FileTree.remove(FilePath(root)) }
+        try FileTree.create(FilePath(root + "/etc"))
         #expect(await list().contains("no section of a configuration store"))
         try write("/etc/patroni.yml", scope: "system")
         try write("/named.yml", scope: "named")
@@ -39,8 +40,8 @@ import Testing
     }
 
     @Test func `a directory that cannot be read is reported`() async throws {
-        defer { try? FileTree.remove(root) }
-        try FileTree.create(root + "/etc")
+        defer { try? FileTree.remove(FilePath(root)) }
+        try FileTree.create(FilePath(root + "/etc"))
         // Permissions do not restrict root, but a dangling link is unreadable for every user.
         #expect(symlink(root + "/missing", root + "/etc/patroni.yml") == 0)
         #expect(await list().contains("could not read the configuration in \"\(root)/etc\""))

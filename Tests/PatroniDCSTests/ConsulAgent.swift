@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 /// One agent that is its own server.
@@ -31,7 +32,7 @@ final class ConsulAgent: Sendable {
             ports { http = \(ports[0]) server = \(ports[1]) serf_lan = \(ports[2]) serf_wan = -1 dns = -1 grpc = -1 }
             \(token.map { "acl { enabled = true default_policy = \"deny\" tokens { master = \"\($0)\" } }" } ?? "")
             """
-        try AtomicFile.write("\(root)/settings.hcl", settings + "\n", mode: 0o600)
+        try AtomicFile.write(FilePath("\(root)/settings.hcl"), settings + "\n", mode: 0o600)
         try process.start(
             """
             \(program) agent -server -bootstrap-expect 1 -data-dir \(root)/data -bind 127.0.0.1 -client 127.0.0.1 \
@@ -46,7 +47,7 @@ final class ConsulAgent: Sendable {
             if answer?.status == 200 { return }
             try await Task.sleep(for: .milliseconds(50))
         }
-        throw NotStarted(log: (try? FileReading.text("\(root)/log")) ?? "")
+        throw NotStarted(log: (try? FileReading.text(FilePath("\(root)/log"))) ?? "")
     }
 
     struct NotStarted: Error { var log: String }

@@ -7,6 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 

@@ -7,6 +7,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -21,11 +22,11 @@ enum Etcd3SettingsForTests {
 
 @Suite(.fewAtATime) struct EmbeddedFileTests {
     private func path(_ bench: StoreBench) -> String {
-        if case .embedded(let settings) = bench.settings { settings.path } else { "" }
+        if case .embedded(let settings) = bench.settings { settings.path.string } else { "" }
     }
 
     private func file(_ bench: StoreBench, _ path: String) async throws -> any ConfigurationStore {
-        try await bench.store("a", .embedded(EmbeddedStoreSettings(path: path)))
+        try await bench.store("a", .embedded(EmbeddedStoreSettings(path: FilePath(path))))
     }
 
     @Test func onlyItsOwnerMayReadIt() async throws {
@@ -47,7 +48,7 @@ enum Etcd3SettingsForTests {
             let failures = try await withThrowingTaskGroup(of: StoreFailure?.self) { group in
                 for number in 0..<6 {
                     group.addTask {
-                        let settings = StoreSettings.embedded(EmbeddedStoreSettings(path: place))
+                        let settings = StoreSettings.embedded(EmbeddedStoreSettings(path: FilePath(place)))
                         let store = try await bench.store(MemberName("m\(number)"), settings)
                         do throws(StoreFailure) {
                             _ = try await store.readCluster(by: bench.soon())
@@ -81,7 +82,7 @@ enum Etcd3SettingsForTests {
         let a = try await bench.store("a")
         let failure = await #expect(throws: StoreFailure.self) { _ = try await a.readCluster(by: bench.soon()) }
         #expect(failure?.explanation.contains("is not an SQLite database") == true)
-        #expect(try FileReading.text(path(bench)) == text)
+        #expect(try FileReading.text(FilePath(path(bench))) == text)
         await a.close()
     }
 
@@ -119,7 +120,7 @@ enum Etcd3SettingsForTests {
         let other = try #require(popen("python3 -c \"\(script.replacing("\"", with: "\\\""))\" '\(path(bench))'", "r"))
         #expect(pclose(other) == 0)
         #expect(try await a.readNewest(by: bench.soon()).configuration?.values == [:])
-        #expect(try FileReading.kind(path(bench) + "-wal") != nil)
+        #expect(try FileReading.kind(FilePath(path(bench) + "-wal")) != nil)
         await a.close()
     }
 
@@ -183,6 +184,6 @@ private enum LastBoot {
     static func pretend(_ path: String) throws { try execute(path, "UPDATE sessions SET boot = 'another'") }
 
     static func execute(_ path: String, _ sql: String) throws {
-        try SQLiteConnection(path: path).execute(sql)
+        try SQLiteConnection(path: FilePath(path)).execute(sql)
     }
 }

@@ -5,6 +5,7 @@ import Logging
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -16,9 +17,8 @@ import Testing
     private func withNames(
         _ records: [(name: String, port: Int)], _ body: (@escaping EtcdDiscovery.Finder) async throws -> Void
     ) async throws {
-        let program = try #require(
-            ["/usr/sbin/dnsmasq", "dnsmasq"].lazy.compactMap(Machine.findProgram).first,
-            "dnsmasq is missing: apt-get install dnsmasq-base")
+        let found = ["/usr/sbin/dnsmasq", "dnsmasq"].compactMap { Machine.findProgram($0)?.string }
+        let program = try #require(found.first, "dnsmasq is missing: apt-get install dnsmasq-base")
         let folder = try temporaryDirectory("names")
         let server = StoreProcess(root: folder, directory: folder)
         let port = UInt16(try freePort())

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -43,7 +44,7 @@ import Testing
         let servers = try #require(bench.etcd)
         servers.end(0, SIGKILL)
         try await Task.sleep(for: .milliseconds(300))
-        try FileTree.remove("\(servers.servers[0].directory)/data")
+        try FileTree.remove(FilePath("\(servers.servers[0].directory)/data"))
         try servers.start(0)
         try await servers.waitUntilHealthy(0)
         #expect(await a.renewLeader(by: bench.soon()).outcome == .lostTo(nil))

@@ -4,6 +4,7 @@ import Glibc
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -32,7 +33,7 @@ import Testing
         await old.close()
         servers.end(0, SIGKILL)
         _ = try DetachedProcess.start("/bin/rm", ["-rf", "\(servers.servers[0].directory)/data"], environment: [:])
-        while FileReading.exists("\(servers.servers[0].directory)/data") { await bench.pause(0.02) }
+        while FileReading.exists(FilePath("\(servers.servers[0].directory)/data")) { await bench.pause(0.02) }
         try servers.start(0)
         try await servers.waitUntilHealthy(0)
 

@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 /// One etcd cluster of one or three servers.
@@ -84,7 +85,7 @@ final class EtcdServers: @unchecked Sendable {
             if answer?.text.contains("true") == true { return }
             try await Task.sleep(for: .milliseconds(50))
         }
-        throw NotStarted(log: (try? FileReading.text("\(servers[number].directory)/log")) ?? "")
+        throw NotStarted(log: (try? FileReading.text(FilePath("\(servers[number].directory)/log"))) ?? "")
     }
 
     struct NotStarted: Error { var log: String }

@@ -9,6 +9,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import Testing
 
 @testable import PatroniDCS
@@ -37,7 +38,7 @@ final class KubernetesBench: Sendable {
         if let file = Self.realKubeconfig {
             server = nil
             namespace = "t\(SystemTime().now.nanoseconds)"
-            text = try FileReading.text(file)
+            text = try FileReading.text(FilePath(file))
             let url = try JSON.parse(text)["clusters"]?.array?.first?["cluster"]?["server"]?.string ?? ""
             let split = try #require(Endpoint.split(String(url.dropFirst("https://".count)), defaultPort: 443))
             address = Endpoint(host: split.host, port: split.port)
@@ -67,7 +68,7 @@ final class KubernetesBench: Sendable {
     private func writeKubeconfig(_ name: String, _ text: String, _ address: Endpoint) throws {
         let through = text.split(separator: "https://\(address)", omittingEmptySubsequences: false)
             .joined(separator: "https://127.0.0.1:\(relay.port)")
-        try AtomicFile.write("\(directory)/\(name)", through)
+        try AtomicFile.write(FilePath("\(directory)/\(name)"), through)
     }
 
     /// What a store of this member finds in its environment.

@@ -8,6 +8,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -268,7 +269,7 @@ import Testing
         let environment = [
             "KUBERNETES_SERVICE_HOST": server.service.host, "KUBERNETES_SERVICE_PORT": "\(server.service.port)",
         ]
-        let access = try KubernetesAccess.find(settings, environment: environment, directory: folder)
+        let access = try KubernetesAccess.find(settings, environment: environment, directory: FilePath(folder))
         #expect(access.namespace == server.namespace)
         let gateway = try KubernetesGateway(
             access: access, bypasses: bypasses, retriable: [500, 503, 504], seed: 0, time: SystemTime(), logger: logger)

@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -176,7 +177,9 @@ import Testing
         """
 
     @Test func `several kubeconfig files are one, and each one's paths count from its folder`() throws {
-        let files = [("/a/one", Self.first), ("/b/two", Self.second)].map { (path: $0, bytes: Array($1.utf8)) }
+        let files = [("/a/one", Self.first), ("/b/two", Self.second)].map {
+            (path: FilePath($0), bytes: Array($1.utf8))
+        }
         let access = try Kubeconfig.access(files, context: "unknown")
         #expect(access.server.url == "https://one:1")
         #expect(access.namespace == "n")
@@ -190,7 +193,7 @@ import Testing
 
     @Test func `an empty tls-server-name is none`() throws {
         let named = Self.first.replacing("ca.crt", with: "ca.crt, tls-server-name: ''")
-        let files = [("/a/one", named), ("/b/two", Self.second)].map { (path: $0, bytes: Array($1.utf8)) }
+        let files = [("/a/one", named), ("/b/two", Self.second)].map { (path: FilePath($0), bytes: Array($1.utf8)) }
         let access = try Kubeconfig.access(files, context: "x")
         #expect(access.server.url == "https://one:1")
         #expect(access.certificateName == "kubernetes.default.svc")
@@ -198,14 +201,14 @@ import Testing
 
     @Test func `of several kubeconfig files some may be missing`() throws {
         let folder = try temporaryDirectory("kubeconfig")
-        defer { try? FileTree.remove(folder) }
-        try AtomicFile.write("\(folder)/one", Self.first)
-        try AtomicFile.write("\(folder)/two", Self.second)
+        defer { try? FileTree.remove(FilePath(folder)) }
+        try AtomicFile.write(FilePath("\(folder)/one"), Self.first)
+        try AtomicFile.write(FilePath("\(folder)/two"), Self.second)
         var settings = KubernetesSettings(labels: [])
         settings.context = "x"
         let found = try KubernetesAccess.find(
             settings, environment: ["KUBECONFIG": "\(folder)/none:\(folder)/one:\(folder)/two"], directory: "/nowhere")
-        #expect(found.tls.authorities == "\(folder)/ca.crt")
+        #expect(found.tls.authorities?.string == "\(folder)/ca.crt")
         #expect(throws: StoreFailure.self) {
             try KubernetesAccess.find(
                 settings, environment: ["KUBECONFIG": "\(folder)/none"], directory: "/nowhere")

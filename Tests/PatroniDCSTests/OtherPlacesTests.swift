@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
 import PatroniPorts
+import SystemPackage
 import TestSupport
 import Testing
 

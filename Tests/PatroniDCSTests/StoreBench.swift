@@ -9,6 +9,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -69,7 +70,7 @@ final class StoreBench: Sendable {
             self.directory = directory
             etcd = nil
             kubernetes = nil
-            settings = .embedded(EmbeddedStoreSettings(path: directory + "/store.db"))
+            settings = .embedded(EmbeddedStoreSettings(path: FilePath(directory + "/store.db")))
         case .configMaps, .endpoints, .lease, .leaseAndEndpoints:
             directory = nil
             etcd = nil
@@ -203,7 +204,7 @@ final class StoreBench: Sendable {
             throw StoreFailure(.protocolViolation, "a shared server is not to be stopped")
         }
         let holder = LockHolder()
-        try holder.take(file.path)
+        try holder.take(file.path.string)
         return { holder.release() }
     }
 }
@@ -220,7 +221,7 @@ private final class LockThread: @unchecked Sendable {
     private var connection: SQLiteConnection?
 
     func take(_ path: String) throws {
-        let connection = try SQLiteConnection(path: path)
+        let connection = try SQLiteConnection(path: FilePath(path))
         try connection.execute("BEGIN IMMEDIATE")
         self.connection = connection
     }

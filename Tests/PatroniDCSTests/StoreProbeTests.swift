@@ -6,6 +6,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -19,7 +20,7 @@ import Testing
         _ change: (inout KubernetesSettings) -> Void = { _ in }
     ) async throws -> StoreProbe.Rights {
         let file = "\(server.folder)/kubeconfig"
-        try AtomicFile.write(file, server.kubeconfig(of: "patronidemo-0"))
+        try AtomicFile.write(FilePath(file), server.kubeconfig(of: "patronidemo-0"))
         var settings = KubernetesSettings(labels: [KubernetesLabel("application", "patroni")])
         settings.context = "test"
         settings.namespace = server.namespace

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 /// One server that a test may kill, stop and start again. Its files are below `root`, which goes with the last of them.
@@ -27,7 +28,7 @@ struct StoreProcess {
 
     /// SIGKILL, SIGSTOP or SIGCONT. Returns when a stop has reached every thread: until then a server may still answer.
     func end(_ signal: Int32) {
-        guard let text = try? FileReading.text("\(directory)/pid"),
+        guard let text = try? FileReading.text(FilePath("\(directory)/pid")),
             let pid = Int32(text.split(separator: "\n").first ?? "")
         else { return }
         // Once is enough: the number may be given to another process.
@@ -39,9 +40,11 @@ struct StoreProcess {
     private func waitUntilStopped(_ pid: Int32) {
         let end = SystemTime().now + .seconds(60)
         while SystemTime().now < end {
-            let threads = (try? FileReading.names(in: "/proc/\(pid)/task")) ?? []
+            let threads = (try? FileReading.names(in: FilePath("/proc/\(pid)/task"))) ?? []
             let isStopped = threads.allSatisfy { thread in
-                guard let stat = try? FileReading.text("/proc/\(pid)/task/\(thread)/stat") else { return true }
+                guard let stat = try? FileReading.text(FilePath("/proc/\(pid)/task/\(thread)/stat")) else {
+                    return true
+                }
                 return stat.split(separator: ") ").last?.first == "T"
             }
             if isStopped { return }

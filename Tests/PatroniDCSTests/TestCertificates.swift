@@ -3,6 +3,7 @@
 import Glibc
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 /// A CA, a certificate of a server on 127.0.0.1, and a client's with a password on its key.
@@ -26,7 +27,7 @@ struct TestCertificates: Sendable {
             """
         let shell = try DetachedProcess.start("/bin/sh", ["-c", script], environment: ["PATH": "/usr/bin:/bin"])
         await shell.waitForExit()
-        try #require(FileReading.exists(directory + "/client.enc"), "openssl failed")
+        try #require(FileReading.exists(FilePath(directory + "/client.enc")), "openssl failed")
     }
 
     var etcdOptions: String {
@@ -36,9 +37,10 @@ struct TestCertificates: Sendable {
 
     var clientSettings: ClientTLSSettings {
         var tls = ClientTLSSettings()
-        tls.authorities = directory + "/ca.crt"
+        tls.authorities = FilePath(directory + "/ca.crt")
         tls.identity = TLSIdentity(
-            certificateFile: directory + "/client.crt", keyFile: directory + "/client.enc", keyPassword: "secret")
+            certificateFile: FilePath(directory + "/client.crt"), keyFile: FilePath(directory + "/client.enc"),
+            keyPassword: "secret")
         return tls
     }
 }

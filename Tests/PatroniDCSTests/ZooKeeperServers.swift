@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniDCS
@@ -17,7 +18,7 @@ final class ZooKeeperServers: Sendable {
 
     static let library = "/usr/share/java/zookeeper.jar"
     /// Nil where Debian's package isn't installed.
-    static let java = FileReading.exists(library) ? Machine.findProgram("java") : nil
+    static let java = FileReading.exists(FilePath(library)) ? Machine.findProgram("java") : nil
 
     let endpoints: [Endpoint]
     let certificates: TestCertificates?
@@ -34,9 +35,9 @@ final class ZooKeeperServers: Sendable {
         for (number, endpoint) in endpoints.enumerated() {
             let directory = directory(number)
             mkdir(directory, 0o700)
-            try AtomicFile.write("\(directory)/myid", "\(number + 1)\n", mode: 0o600)
+            try AtomicFile.write(FilePath("\(directory)/myid"), "\(number + 1)\n", mode: 0o600)
             try AtomicFile.write(
-                "\(directory)/settings.cfg",
+                FilePath("\(directory)/settings.cfg"),
                 """
                 tickTime=100
                 initLimit=300
@@ -58,8 +59,8 @@ final class ZooKeeperServers: Sendable {
     private func port(_ endpoint: Endpoint) throws -> String {
         guard let certificates else { return "clientPort=\(endpoint.port)\nclientPortAddress=127.0.0.1" }
         let folder = certificates.directory
-        let both = try ["server.crt", "server.key"].map { try FileReading.text("\(folder)/\($0)") }.joined()
-        try AtomicFile.write("\(folder)/server.pem", both, mode: 0o600)
+        let both = try ["server.crt", "server.key"].map { try FileReading.text(FilePath("\(folder)/\($0)")) }.joined()
+        try AtomicFile.write(FilePath("\(folder)/server.pem"), both, mode: 0o600)
         return """
             secureClientPort=\(endpoint.port)
             secureClientPortAddress=127.0.0.1
@@ -111,7 +112,7 @@ final class ZooKeeperServers: Sendable {
             }
             try await Task.sleep(for: .milliseconds(50))
         }
-        throw NotStarted(log: (try? FileReading.text("\(root)/s0/log")) ?? "")
+        throw NotStarted(log: (try? FileReading.text(FilePath("\(root)/s0/log"))) ?? "")
     }
 
     struct NotStarted: Error { var log: String }

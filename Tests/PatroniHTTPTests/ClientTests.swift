@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 

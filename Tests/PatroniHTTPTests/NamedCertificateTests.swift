@@ -3,6 +3,7 @@
 import Glibc
 import PatroniConfiguration
 import PatroniHTTP
+import SystemPackage
 import Testing
 
 @Suite struct NamedCertificateTests {
@@ -16,7 +17,8 @@ import Testing
                 + " -subj \(subject) -addext subjectAltName=DNS:localhost -keyout own.key -out own.crt 2>/dev/null"
             try #require(system(command) == 0)
             var settings = Etcd3Settings(endpoints: [])
-            settings.tls.identity = TLSIdentity(certificateFile: "\(folder)/own.crt", keyFile: "\(folder)/own.key")
+            settings.tls.identity = TLSIdentity(
+                certificateFile: FilePath("\(folder)/own.crt"), keyFile: FilePath("\(folder)/own.key"))
             if login { settings.credentials = Credentials(username: "u", password: "p") }
             return NamedCertificate.warning(.etcd3(settings))
         }

@@ -8,6 +8,7 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -46,12 +47,13 @@ private final class Certificates {
             "x509 -req -in \(name).csr -CA ca.crt -CAkey ca.key -set_serial \(serial) -days \(days) -copy_extensions copy -out \(name).crt"
         )
         return TLSIdentity(
-            certificateFile: path("\(name).crt"), keyFile: path("\(name).key"), keyPassword: password)
+            certificateFile: FilePath(path("\(name).crt")), keyFile: FilePath(path("\(name).key")),
+            keyPassword: password)
     }
 
     func server(_ verify: ServerTLSSettings.ClientVerification, _ identity: TLSIdentity) -> ServerTLSSettings {
         var settings = ServerTLSSettings(identity: identity)
-        settings.clientAuthorities = path("ca.crt")
+        settings.clientAuthorities = FilePath(path("ca.crt"))
         settings.verifyClient = verify
         return settings
     }
@@ -60,13 +62,13 @@ private final class Certificates {
     func replace(_ old: TLSIdentity, by name: String) throws {
         let new = try issue(name)
         for (from, to) in [(new.certificateFile, old.certificateFile), (new.keyFile, old.keyFile)] {
-            try #require(rename(from, to ?? "") == 0)
+            try #require(rename(from?.string ?? "", to?.string ?? "") == 0)
         }
     }
 
     func client(_ identity: TLSIdentity? = nil) throws -> HTTPTransport {
         var settings = ClientTLSSettings()
-        settings.authorities = path("ca.crt")
+        settings.authorities = FilePath(path("ca.crt"))
         settings.identity = identity
         return try HTTPTransport(tls: settings)
     }
@@ -101,7 +103,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let files = try Certificates()
         let identity = try files.issue("server", names: names)
         var tls = ClientTLSSettings()
-        tls.authorities = files.path("ca.crt")
+        tls.authorities = FilePath(files.path("ca.crt"))
         try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
             for host in accepted + refused {
                 let client = try HTTPTransport(tls: tls, addresses: [host: "127.0.0.1"])
@@ -121,7 +123,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let files = try Certificates()
         let identity = try files.issue("server")
         var tls = ClientTLSSettings()
-        tls.authorities = files.path("ca.crt")
+        tls.authorities = FilePath(files.path("ca.crt"))
         try await withServer({ $0.tls = ServerTLSSettings(identity: identity) }) { rig in
             let client = try HTTPTransport(
                 tls: tls, addresses: ["api.test": "127.0.0.1"], acceptsAddressCertificates: true)
@@ -270,7 +272,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         let identity = try files.issue("server")
         let mine = try files.issue("client")
         var settings = ClientTLSSettings()
-        settings.authorities = files.path("ca.crt")
+        settings.authorities = FilePath(files.path("ca.crt"))
         settings.identity = mine
         let client = try HTTPTransport(tls: settings, lookingEvery: .milliseconds(20))
         try await withServer {
@@ -278,7 +280,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
         } _: { old in
             try await withServer {
                 $0.tls = files.server(.required, identity)
-                $0.tls?.clientAuthorities = others.path("ca.crt")
+                $0.tls?.clientAuthorities = FilePath(others.path("ca.crt"))
             } _: { new in
                 _ = try await get(client, old.port)
                 await #expect(throws: HTTPFailure.self) { try await get(client, new.port) }
@@ -322,7 +324,7 @@ private func get(_ client: HTTPTransport, _ port: Int) async throws -> String {
             $0.tls = files.server(.none, identity)
         } _: { rig in
             var options = ServerOptions(listen: Endpoint(host: "127.0.0.1", port: 0))
-            options.tls = files.server(.none, TLSIdentity(certificateFile: files.path("nowhere.crt")))
+            options.tls = files.server(.none, TLSIdentity(certificateFile: FilePath(files.path("nowhere.crt"))))
             let failure = await #expect(throws: ServerFailure.self) { try await rig.server.apply(options) }
             #expect(failure?.description.contains("restapi.certfile") == true)
             #expect(failure?.description.contains("nowhere.crt") == true)

@@ -5,6 +5,7 @@ import Glibc
 import Logging
 import PatroniHTTP
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniHelpers
@@ -40,7 +41,7 @@ import Testing
             instance: InstanceIdentity(id: "i-1", region: "eu-central-1"), role: "primary", cluster: "batman",
             logger: Logger(label: "test"), program: aws)
         await tags.write()
-        let asked = try FileReading.text(folder.path + "/asked").split(separator: "\n").map(String.init)
+        let asked = try FileReading.text(FilePath(folder.path + "/asked")).split(separator: "\n").map(String.init)
         let instanceTag =
             #"ec2 --region eu-central-1 create-tags --resources i-1 --tags [{"Key":"Role","Value":"primary"}]"#
         #expect(asked.count == 4)
@@ -70,12 +71,12 @@ final class Folder {
         path = String(cString: mkdtemp(&template))
     }
 
-    deinit { try? FileTree.remove(path) }
+    deinit { try? FileTree.remove(FilePath(path)) }
 
     /// Writes a program and returns its path.
     func script(_ name: String, _ text: String) throws -> String {
         let file = "\(path)/\(name)"
-        try AtomicFile.write(file, "#!/bin/bash\n\(text)\n", mode: 0o755)
+        try AtomicFile.write(FilePath(file), "#!/bin/bash\n\(text)\n", mode: 0o755)
         return file
     }
 }

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniPlatform
@@ -13,7 +14,7 @@ import Testing
     func server(in directory: TemporaryDirectory, named name: String = "postgres") throws -> ProcessHandle {
         let sleep = try #require(Machine.findProgram("sleep"))
         let program = "\(directory.path)/\(name)"
-        if !FileReading.exists(program) { #expect(symlinkOrCopy(sleep, program)) }
+        if !FileReading.exists(FilePath(program)) { #expect(symlinkOrCopy(sleep.string, program)) }
         let shell = try #require(Machine.findProgram("sh"))
         return try DetachedProcess.start(
             shell, ["-c", "cd '\(directory.path)' && exec './\(name)' 600"], environment: [:])
@@ -21,7 +22,7 @@ import Testing
 
     private func symlinkOrCopy(_ from: String, _ to: String) -> Bool {
         // A link would show the name of what it leads to.
-        guard let bytes = try? FileReading.bytes(from, limit: 1 << 24) else { return false }
+        guard let bytes = try? FileReading.bytes(FilePath(from), limit: 1 << 24) else { return false }
         let file = open(to, O_WRONLY | O_CREAT | O_EXCL, 0o755)
         defer { close(file) }
         return write(file, bytes, bytes.count) == bytes.count
@@ -42,7 +43,7 @@ import Testing
         let bystanders = [try server(in: mine, named: "less"), try server(in: other)]
         for process in servers + [bystanders[1]] { #expect(await isReady(process, as: "postgres")) }
         #expect(await isReady(bystanders[0], as: "less"))
-        let (fencer, earlier) = try Fencer.start(guarding: try #require(FileReading.realPath(mine.path)))
+        let (fencer, earlier) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(mine.path))))
         defer { fencer.end() }
         #expect(earlier == nil)
         // Prolonged: the first deadline is none any more.
@@ -66,7 +67,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let process = try server(in: directory)
         #expect(await isReady(process, as: "postgres"))
-        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(directory.path)))
+        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.end() }
         fencer.limit(to: time.now + .milliseconds(50))
         fencer.limit(to: nil)
@@ -78,7 +79,7 @@ import Testing
 
     @Test func `the next one takes the deadline over, and hears what the one before has done`() async throws {
         let directory = try TemporaryDirectory()
-        let path = try #require(FileReading.realPath(directory.path))
+        let path = try #require(FileReading.realPath(FilePath(directory.path)))
         let process = try server(in: directory)
         #expect(await isReady(process, as: "postgres"))
         let (first, _) = try Fencer.start(guarding: path)
@@ -103,7 +104,7 @@ import Testing
 
     @Test func `one that has struck strikes again after the next lease`() async throws {
         let directory = try TemporaryDirectory()
-        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(directory.path)))
+        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.end() }
         // The agent was late, not gone: it renews its lease without having given it up.
         for _ in 1...2 {
@@ -118,7 +119,7 @@ import Testing
 
     @Test func `who has heard of a strike has heard of it for all that come later`() async throws {
         let directory = try TemporaryDirectory()
-        let path = try #require(FileReading.realPath(directory.path))
+        let path = try #require(FileReading.realPath(FilePath(directory.path)))
         let process = try server(in: directory)
         #expect(await isReady(process, as: "postgres"))
         let (first, _) = try Fencer.start(guarding: path)
@@ -140,7 +141,7 @@ import Testing
         let directory = try TemporaryDirectory()
         let process = try server(in: directory)
         #expect(await isReady(process, as: "postgres"))
-        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(directory.path)))
+        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.end() }
         fencer.limit(to: time.now + .seconds(1000))
         // Awake, it leaves that to the agent.
@@ -182,7 +183,7 @@ import Testing
         let (server, children) = try await disguisedServer()
         let (other, others) = try await disguisedServer()
         #expect(children.count == 2 && others.count == 2)
-        let (fencer, _) = try Fencer.start(guarding: directory.path)
+        let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.end() }
         #expect(fencer.seesServer == nil)
         fencer.guards(server)
@@ -209,7 +210,7 @@ import Testing
         let end = time.now + .seconds(30)
         while child() == nil, time.now < end { await time.sleep(until: time.now + .milliseconds(5)) }
         let writer = try #require(child().flatMap { ProcessHandle(pid: $0.pid) })
-        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(directory.path)))
+        let (fencer, _) = try Fencer.start(guarding: try #require(FileReading.realPath(FilePath(directory.path))))
         defer { fencer.end() }
         fencer.limit(to: time.now)
         for process in [server, writer] { #expect(await process.waitForExit(by: time.now + .seconds(30))) }
@@ -218,7 +219,7 @@ import Testing
     @Test func `it says that it can't see a server, and ends nobody who has got the pid since`() async throws {
         let directory = try TemporaryDirectory()
         let (stranger, children) = try await disguisedServer()
-        let (fencer, _) = try Fencer.start(guarding: directory.path)
+        let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.end() }
         fencer.guards(SharedPage.Server(pid: stranger.pid, startTicks: (stranger.startTicks ?? 0) - 1))
         #expect(await answer(of: fencer) == false)
@@ -232,7 +233,7 @@ import Testing
 
     @Test func `the next one knows the server from the one before`() async throws {
         let directory = try TemporaryDirectory()
-        let path = try #require(FileReading.realPath(directory.path))
+        let path = try #require(FileReading.realPath(FilePath(directory.path)))
         let (server, children) = try await disguisedServer()
         let (first, _) = try Fencer.start(guarding: path, server: server)
         #expect(await answer(of: first) == true)
@@ -248,11 +249,11 @@ import Testing
 
     @Test func `it needs next to no memory`() async throws {
         let directory = try TemporaryDirectory()
-        let (fencer, _) = try Fencer.start(guarding: directory.path)
+        let (fencer, _) = try Fencer.start(guarding: FilePath(directory.path))
         defer { fencer.end() }
         let end = time.now + .seconds(30)
         while true {
-            let text = (try? FileReading.text("/proc/\(fencer.pid)/smaps_rollup")) ?? ""
+            let text = (try? FileReading.text(FilePath("/proc/\(fencer.pid)/smaps_rollup"))) ?? ""
             let size = text.split(separator: "\n").filter { $0.hasPrefix("Private_") }.compactMap {
                 $0.split(separator: " ").dropFirst().first.flatMap { Int($0) }
             }.reduce(0, +)

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @Suite("Files") struct FileTests {
@@ -11,79 +12,79 @@ import Testing
     init() throws { directory = try TemporaryDirectory() }
 
     @Test func `a file is replaced whole, with its mode, and nothing else is left`() throws {
-        try AtomicFile.write(path + "/a", "old", mode: 0o644)
-        try AtomicFile.write(path + "/a", "new", mode: 0o600)
-        #expect(try FileReading.text(path + "/a") == "new")
-        #expect(try FileReading.names(in: path) == ["a"])
+        try AtomicFile.write(FilePath(path + "/a"), "old", mode: 0o644)
+        try AtomicFile.write(FilePath(path + "/a"), "new", mode: 0o600)
+        #expect(try FileReading.text(FilePath(path + "/a")) == "new")
+        #expect(try FileReading.names(in: FilePath(path)) == ["a"])
         var info = stat()
         #expect(stat(path + "/a", &info) == 0)
         #expect(info.st_mode & 0o777 == 0o600)
     }
 
     @Test func `an error names the file and the system's reason`() {
-        let error = #expect(throws: FileError.self) { try FileReading.text(path + "/none") }
+        let error = #expect(throws: FileError.self) { try FileReading.text(FilePath(path + "/none")) }
         #expect(error?.description == "could not open \(path)/none: No such file or directory")
         #expect(error?.isNotFound == true)
-        #expect(throws: FileError.self) { try AtomicFile.write(path + "/none/a", "x") }
+        #expect(throws: FileError.self) { try AtomicFile.write(FilePath(path + "/none/a"), "x") }
     }
 
     @Test func `reading is bounded`() throws {
-        try AtomicFile.write(path + "/a", [UInt8](repeating: 65, count: 1000))
-        #expect(try FileReading.bytes(path + "/a", limit: 1000).count == 1000)
-        let error = #expect(throws: FileError.self) { try FileReading.bytes(path + "/a", limit: 999) }
+        try AtomicFile.write(FilePath(path + "/a"), [UInt8](repeating: 65, count: 1000))
+        #expect(try FileReading.bytes(FilePath(path + "/a"), limit: 1000).count == 1000)
+        let error = #expect(throws: FileError.self) { try FileReading.bytes(FilePath(path + "/a"), limit: 999) }
         #expect(error?.cause == .largerThan(999))
         #expect(throws: FileError.self) { try FileReading.bytes("/dev/zero", limit: 100_000) }
     }
 
     @Test func `a part of a file is read wherever it lies`() throws {
-        try AtomicFile.write(path + "/a", Array(0..<100))
-        #expect(try FileReading.part(of: path + "/a", from: 10, count: 3) == [10, 11, 12])
-        #expect(try FileReading.part(of: path + "/a", from: 98, count: 3) == [98, 99])
-        #expect(try FileReading.part(of: path + "/a", from: 200, count: 3).isEmpty)
+        try AtomicFile.write(FilePath(path + "/a"), Array(0..<100))
+        #expect(try FileReading.part(of: FilePath(path + "/a"), from: 10, count: 3) == [10, 11, 12])
+        #expect(try FileReading.part(of: FilePath(path + "/a"), from: 98, count: 3) == [98, 99])
+        #expect(try FileReading.part(of: FilePath(path + "/a"), from: 200, count: 3).isEmpty)
     }
 
     @Test func `removing a tree never leaves it through a link`() throws {
-        try FileTree.create(path + "/outside/deep")
-        try AtomicFile.write(path + "/outside/kept", "x")
-        try FileTree.create(path + "/tree/a/b")
-        try AtomicFile.write(path + "/tree/a/b/file", "x")
+        try FileTree.create(FilePath(path + "/outside/deep"))
+        try AtomicFile.write(FilePath(path + "/outside/kept"), "x")
+        try FileTree.create(FilePath(path + "/tree/a/b"))
+        try AtomicFile.write(FilePath(path + "/tree/a/b/file"), "x")
         #expect(symlink(path + "/outside", path + "/tree/a/link") == 0)
         #expect(symlink(path + "/nowhere", path + "/tree/dangling") == 0)
-        try FileTree.empty(path + "/tree")
-        #expect(try FileReading.names(in: path + "/tree").isEmpty)
-        try FileTree.remove(path + "/tree")
-        try FileTree.remove(path + "/tree")
-        #expect(try FileReading.names(in: path) == ["outside"])
-        #expect(try FileReading.text(path + "/outside/kept") == "x")
+        try FileTree.empty(FilePath(path + "/tree"))
+        #expect(try FileReading.names(in: FilePath(path + "/tree")).isEmpty)
+        try FileTree.remove(FilePath(path + "/tree"))
+        try FileTree.remove(FilePath(path + "/tree"))
+        #expect(try FileReading.names(in: FilePath(path)) == ["outside"])
+        #expect(try FileReading.text(FilePath(path + "/outside/kept")) == "x")
     }
 
     @Test func `a passing file holds the last text whatever its length, and a linked copy keeps its own`() throws {
         let file = path + "/note"
         let page = String(repeating: "x", count: 4096)
         for text in ["first", "other", "a longer one", "", "short", page + "1", page + "2", "last"] {
-            try AtomicFile.write(file, text, policy: .unsynced)
-            #expect(try FileReading.text(file) == text)
+            try AtomicFile.write(FilePath(file), text, policy: .unsynced)
+            #expect(try FileReading.text(FilePath(file)) == text)
         }
-        #expect(try FileReading.names(in: path) == ["note"])
+        #expect(try FileReading.names(in: FilePath(path)) == ["note"])
         for makeLink in [link, symlink] {
-            try AtomicFile.write(path + "/copy", "kept")
-            try DurableFile.remove(file)
+            try AtomicFile.write(FilePath(path + "/copy"), "kept")
+            try DurableFile.remove(FilePath(file))
             #expect(makeLink(path + "/copy", file) == 0)
-            try AtomicFile.write(file, "news", policy: .unsynced)
-            #expect(try FileReading.text(file) == "news")
-            #expect(try FileReading.text(path + "/copy") == "kept")
+            try AtomicFile.write(FilePath(file), "news", policy: .unsynced)
+            #expect(try FileReading.text(FilePath(file)) == "news")
+            #expect(try FileReading.text(FilePath(path + "/copy")) == "kept")
         }
     }
 
     @Test func `kinds and links are told apart`() throws {
-        try AtomicFile.write(path + "/file", "")
+        try AtomicFile.write(FilePath(path + "/file"), "")
         #expect(symlink("file", path + "/link") == 0)
-        #expect(try FileReading.kind(path) == .directory)
-        #expect(try FileReading.kind(path + "/link") == .file)
-        #expect(try FileReading.kind(path + "/link", followsLinks: false) == .link)
-        #expect(try FileReading.kind(path + "/none") == nil)
-        #expect(FileReading.link(path + "/link") == "file")
-        #expect(FileReading.realPath(path + "/link") == FileReading.realPath(path + "/file"))
+        #expect(try FileReading.kind(FilePath(path)) == .directory)
+        #expect(try FileReading.kind(FilePath(path + "/link")) == .file)
+        #expect(try FileReading.kind(FilePath(path + "/link"), followsLinks: false) == .link)
+        #expect(try FileReading.kind(FilePath(path + "/none")) == nil)
+        #expect(FileReading.link(FilePath(path + "/link")) == "file")
+        #expect(FileReading.realPath(FilePath(path + "/link")) == FileReading.realPath(FilePath(path + "/file")))
     }
 
     @Test func `who and where we are is known`() throws {
@@ -92,7 +93,7 @@ import Testing
         #expect(SystemUser.named(user.name) == user)
         #expect(SystemUser.named("no such user") == nil)
         #expect(!Machine.hostName.isEmpty)
-        #expect(Machine.findProgram("sh")?.hasSuffix("/sh") == true)
+        #expect(Machine.findProgram("sh")?.ends(with: "sh") == true)
         #expect(Machine.findProgram("no-such-program") == nil)
         let port = try #require(Machine.freePort())
         #expect(Machine.isPortFree(port))

@@ -1,6 +1,7 @@
 // Modes of the files that the agent creates in a data directory.
 
 import Glibc
+import SystemPackage
 import Testing
 
 @testable import PatroniPlatform
@@ -12,15 +13,16 @@ import Testing
         let isCreated = mkdtemp(&template) != nil
         try #require(isCreated)
         let data = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        defer { try? FileTree.remove(data) }
-        try FileOwnership.setMode(directoryMode, of: data)
+        defer { try? FileTree.remove(FilePath(data)) }
+        try FileOwnership.setMode(directoryMode, of: FilePath(data))
 
-        try GroupAccess.createDirectory(data + "/slot")
-        try GroupAccess.createFile(data + "/slot/state")
-        try AtomicFile.write(data + "/lease", "old", policy: .unsynced)
-        try AtomicFile.write(data + "/lease", "new", mode: GroupAccess.fileMode(in: data), policy: .unsynced)
-        #expect(try FileOwnership.of(data + "/slot")?.mode == directoryMode)
-        #expect(try FileOwnership.of(data + "/slot/state")?.mode == fileMode)
-        #expect(try FileOwnership.of(data + "/lease")?.mode == fileMode)
+        try GroupAccess.createDirectory(FilePath(data + "/slot"))
+        try GroupAccess.createFile(FilePath(data + "/slot/state"))
+        try AtomicFile.write(FilePath(data + "/lease"), "old", policy: .unsynced)
+        try AtomicFile.write(
+            FilePath(data + "/lease"), "new", mode: GroupAccess.fileMode(in: FilePath(data)), policy: .unsynced)
+        #expect(try FileOwnership.of(FilePath(data + "/slot"))?.mode == directoryMode)
+        #expect(try FileOwnership.of(FilePath(data + "/slot/state"))?.mode == fileMode)
+        #expect(try FileOwnership.of(FilePath(data + "/lease"))?.mode == fileMode)
     }
 }

@@ -5,6 +5,7 @@ import Glibc
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import Testing
 
 @Suite struct LineFileTests {
@@ -21,9 +22,11 @@ import Testing
         let directory = String(cString: try #require(mkdtemp(&template)))
         let heard = Heard()
         let path = "\(directory)/record"
-        let file = LineFile(.init(path: path, size: size)) { problem in heard.problems.withLock { $0.append(problem) } }
+        let file = LineFile(.init(path: FilePath(path), size: size)) { problem in
+            heard.problems.withLock { $0.append(problem) }
+        }
         defer {
-            for name in (try? FileReading.names(in: directory)) ?? [] { unlink("\(directory)/\(name)") }
+            for name in (try? FileReading.names(in: FilePath(directory))) ?? [] { unlink("\(directory)/\(name)") }
             rmdir(directory)
         }
         try body(file, path, heard)
@@ -38,7 +41,7 @@ import Testing
         try withFile { file, path, heard in
             put(file, "one", "two")
             put(file, "three")
-            let text1 = try FileReading.text(path)
+            let text1 = try FileReading.text(FilePath(path))
             #expect(text1 == "one\ntwo\nthree\n")
             #expect(heard.all.isEmpty)
         }
@@ -46,9 +49,9 @@ import Testing
 
     @Test func `a torn line stays alone`() throws {
         try withFile { file, path, _ in
-            try AtomicFile.write(path, "whole\nto")
+            try AtomicFile.write(FilePath(path), "whole\nto")
             put(file, "next", "last")
-            let text2 = try FileReading.text(path)
+            let text2 = try FileReading.text(FilePath(path))
             #expect(text2 == "whole\nto\nnext\nlast\n")
         }
     }
@@ -56,11 +59,11 @@ import Testing
     @Test func `one older file is kept, and both are bounded`() throws {
         try withFile(size: 1000) { file, path, _ in
             for number in 1...100 { put(file, String(repeating: "x", count: 95) + "\(number)") }
-            let new = try FileReading.bytes(path)
-            let old = try FileReading.bytes(path + ".1")
+            let new = try FileReading.bytes(FilePath(path))
+            let old = try FileReading.bytes(FilePath(path + ".1"))
             #expect(new.count <= 1000 && old.count <= 1000 && old.count > 800)
             #expect(String(decoding: new, as: UTF8.self).hasSuffix("x100\n"))
-            #expect(!FileReading.exists(path + ".2"))
+            #expect(!FileReading.exists(FilePath(path + ".2")))
         }
     }
 
@@ -71,9 +74,9 @@ import Testing
             put(file, "lost", "too")
             #expect(heard.all.count == 1)
             #expect(heard.all.first?.contains("/proc/nowhere/record") == true)
-            file.use(.init(path: path, size: 1000))
+            file.use(.init(path: FilePath(path), size: 1000))
             put(file, "kept")
-            let text3 = try FileReading.text(path)
+            let text3 = try FileReading.text(FilePath(path))
             #expect(text3 == "kept\n")
             file.use(.init(path: "/dev/full", size: 1000))
             put(file, "lost")
@@ -86,7 +89,7 @@ import Testing
             put(file, "old")
             rename(path, path + ".mine")
             put(file, "new")
-            let text4 = try FileReading.text(path)
+            let text4 = try FileReading.text(FilePath(path))
             #expect(text4 == "new\n")
             #expect(heard.all.isEmpty)
         }
@@ -100,7 +103,7 @@ import Testing
                 return nil
             }
             file.flush(by: SystemTime().now + .seconds(1))
-            #expect(!FileReading.exists(path))
+            #expect(!FileReading.exists(FilePath(path)))
         }
     }
 
@@ -117,7 +120,7 @@ import Testing
             gate.signal()
             file.flush(by: SystemTime().now + .seconds(100))
             put(file, "last")
-            let lines = try FileReading.text(path).split(separator: "\n")
+            let lines = try FileReading.text(FilePath(path)).split(separator: "\n")
             #expect(lines.count == 1 + 256 + 1 && lines.last == "last")
             #expect(heard.all.count == 1)
         }
@@ -125,12 +128,12 @@ import Testing
 
     @Test func `the end of a file is read, however long it is`() throws {
         try withFile { _, path, _ in
-            try AtomicFile.write(path, String(repeating: "0123456789", count: 1000))
-            let text5 = try FileReading.end(of: path, atMost: 5)
+            try AtomicFile.write(FilePath(path), String(repeating: "0123456789", count: 1000))
+            let text5 = try FileReading.end(of: FilePath(path), atMost: 5)
             #expect(text5 == Array("56789".utf8))
-            let text6 = try FileReading.end(of: path, atMost: 20_000)
+            let text6 = try FileReading.end(of: FilePath(path), atMost: 20_000)
             #expect(text6.count == 10_000)
-            #expect(throws: FileError.self) { try FileReading.end(of: path + ".none", atMost: 5) }
+            #expect(throws: FileError.self) { try FileReading.end(of: FilePath(path + ".none"), atMost: 5) }
         }
     }
 }

@@ -4,6 +4,7 @@
 import Glibc
 import Logging
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniPlatform
@@ -79,7 +80,7 @@ import Testing
         let directory = String(cString: try #require(mkdtemp(&template)))
         var options = LogOptions()
         options.format = "%(message)s"
-        options.directory = directory
+        options.directory = FilePath(directory)
         change(&options)
         let (handler, writer) = LogSystem.handler(label: "x", options: options)
         var logger = Logger(label: "x", factory: { _ in handler })
@@ -132,7 +133,7 @@ import Testing
         let path = directory + "/patroni.log"
         try #require(mkfifo(path, 0o600) == 0)
         var options = LogOptions()
-        (options.directory, options.maximumQueueSize) = (directory, 3)
+        (options.directory, options.maximumQueueSize) = (FilePath(directory), 3)
         let (handler, writer) = LogSystem.handler(label: "x", options: options)
         let logger = Logger(label: "x", factory: { _ in handler })
         logger.error("the first is taken")

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniPlatform

@@ -4,6 +4,7 @@ import Dispatch
 import Glibc
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -21,7 +22,7 @@ import Testing
     func text(of path: String, until wanted: (String) -> Bool) async -> String {
         let end = time.now + .seconds(100)
         while true {
-            let text = (try? FileReading.text(path)) ?? ""
+            let text = (try? FileReading.text(FilePath(path))) ?? ""
             if wanted(text) || time.now > end { return text }
             await time.sleep(until: time.now + .milliseconds(10))
         }
@@ -190,5 +191,5 @@ final class TemporaryDirectory: Sendable {
         path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    deinit { try? FileTree.remove(path) }
+    deinit { try? FileTree.remove(FilePath(path)) }
 }

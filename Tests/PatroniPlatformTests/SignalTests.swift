@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @Suite("Signals", .serialized) struct SignalTests {

@@ -3,6 +3,7 @@
 import FoundationEssentials
 import Glibc
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniPlatform
@@ -33,7 +34,7 @@ import Testing
         defer { alarm.callOff() }
         func isArmed() throws -> Bool {
             try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fdinfo").contains { descriptor in
-                let info = (try? FileReading.text("/proc/self/fdinfo/\(descriptor)", limit: 1 << 20)) ?? ""
+                let info = (try? FileReading.text(FilePath("/proc/self/fdinfo/\(descriptor)"), limit: 1 << 20)) ?? ""
                 return info.contains("clockid: 7\n") && !info.contains("it_value: (0, 0)")
             }
         }

@@ -3,6 +3,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -10,8 +11,8 @@ import Testing
     @Test func `a countdown is set, prolonged and stopped`() throws {
         let directory = try TemporaryDirectory()
         let pipe = try #require(WatchdogPipe(directory.path + "/dog"))
-        #expect(WatchdogDevice.problem(with: pipe.path) == nil)
-        var device = try WatchdogDevice(opening: pipe.path, as: .testing)
+        #expect(WatchdogDevice.problem(with: FilePath(pipe.path)) == nil)
+        var device = try WatchdogDevice(opening: FilePath(pipe.path), as: .testing)
         #expect(device.timeout == 60 && device.takesTimeout && device.canBeStopped)
         #expect(pipe.heard() == "")
         try device.setTimeout(15)
@@ -28,18 +29,18 @@ import Testing
         let directory = try TemporaryDirectory()
         var pipe = WatchdogPipe(directory.path + "/dog")
         let path = try #require(pipe?.path)
-        let device = try WatchdogDevice(opening: path, as: .testing)
+        let device = try WatchdogDevice(opening: FilePath(path), as: .testing)
         pipe = nil
         #expect(throws: FileError.self) { try device.keepAlive() }
-        #expect(WatchdogDevice.problem(with: path) == "\(path) is not there")
+        #expect(WatchdogDevice.problem(with: FilePath(path)) == "\(path) is not there")
     }
 
     @Test func `a file that is no watchdog is not written to`() throws {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/notes"
-        try AtomicFile.write(path, "precious")
-        let error = #expect(throws: FileError.self) { try WatchdogDevice(opening: path, as: .linux) }
+        try AtomicFile.write(FilePath(path), "precious")
+        let error = #expect(throws: FileError.self) { try WatchdogDevice(opening: FilePath(path), as: .linux) }
         #expect(error?.description == "could not find out about \(path): Inappropriate ioctl for device")
-        #expect(try FileReading.text(path) == "precious")
+        #expect(try FileReading.text(FilePath(path)) == "precious")
     }
 }

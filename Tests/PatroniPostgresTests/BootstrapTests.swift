@@ -4,6 +4,7 @@
 import Glibc
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -19,7 +20,7 @@ import Testing
             settings.initdb = [ToolOption("data-checksums"), ToolOption("no-sync"), ToolOption("encoding", "'UTF8'")]
             let hook = member.directory + "/hook"
             try AtomicFile.write(
-                hook,
+                FilePath(hook),
                 "#!/bin/sh\necho \"$1|$2\" > \(member.directory)/hooked\ncat $PGPASSFILE >> \(member.directory)/hooked",
                 mode: 0o755)
             settings.postBootstrap = "\(hook) 'first word'"
@@ -35,7 +36,7 @@ import Testing
             #expect(
                 try await member.value(
                     "SELECT has_function_privilege('rewinder', 'pg_read_binary_file(text)', 'execute')") == "t")
-            let hooked = try FileReading.text(member.directory + "/hooked")
+            let hooked = try FileReading.text(FilePath(member.directory + "/hooked"))
             #expect(
                 hooked == """
                     first word|dbname=postgres user=admin host=127.0.0.1 port=\(member.endpoint.port)
@@ -47,7 +48,7 @@ import Testing
                 #expect(FileReading.exists(path) && FileReading.exists(files.backup(of: path)), "\(path)")
                 #expect(ServerFileWriter.permissions(path) == 0o600)
             }
-            #expect(!FileReading.exists(member.server.settings.passfile + ".initdb"))
+            #expect(!FileReading.exists(member.server.settings.passfile.appendingSuffix(".initdb")))
         }
     }
 
@@ -94,7 +95,7 @@ import Testing
             try await source.stop()
             let script = member.directory + "/restore"
             try AtomicFile.write(
-                script,
+                FilePath(script),
                 """
                 #!/bin/sh
                 echo "$@" > \(member.directory)/arguments
@@ -107,7 +108,7 @@ import Testing
             #expect(bootstrap.plan.isCustom)
             try await bootstrap.run(by: soon())
             #expect(
-                try FileReading.text(member.directory + "/arguments")
+                try FileReading.text(FilePath(member.directory + "/arguments"))
                     == "--scope=test --datadir=\(member.server.files.data) --label=x y\n")
 
             // Nobody knows the restored cluster's passwords: local trust, until they have been set.
@@ -163,10 +164,10 @@ import Testing
     private func spread() throws -> (root: String, data: String) {
         let root = try makePostgresDirectory()
         for path in ["data/base", "data/pg_tblspc", "wal", "space/PG_15_202209061", "space/other"] {
-            try FileTree.create("\(root)/\(path)")
+            try FileTree.create(FilePath("\(root)/\(path)"))
         }
-        try AtomicFile.write("\(root)/wal/000000010000000000000001", "x")
-        try AtomicFile.write("\(root)/space/other/mine", "x")
+        try AtomicFile.write(FilePath("\(root)/wal/000000010000000000000001"), "x")
+        try AtomicFile.write(FilePath("\(root)/space/other/mine"), "x")
         #expect(symlink("\(root)/wal", "\(root)/data/pg_wal") == 0)
         #expect(symlink("\(root)/space", "\(root)/data/pg_tblspc/16384") == 0)
         return (root, "\(root)/data")
@@ -175,33 +176,35 @@ import Testing
     @Test func `links are followed, and nothing of others is touched`() async throws {
         let (root, data) = try spread()
         #expect(
-            try await DataDirectoryRemoval.remove(data)
+            try await DataDirectoryRemoval.remove(FilePath(data))
                 == .removedExcept(["\(root)/space/other is not of this database and stays"]))
-        #expect(!FileReading.exists(data))
-        #expect(try FileReading.names(in: "\(root)/wal") == [])
-        #expect(try FileReading.names(in: "\(root)/space") == ["other"])
-        try FileTree.remove(root)
+        #expect(!FileReading.exists(FilePath(data)))
+        #expect(try FileReading.names(in: FilePath("\(root)/wal")) == [])
+        #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["other"])
+        try FileTree.remove(FilePath(root))
     }
 
     @Test func `putting aside moves the whole cluster and replaces an older one`() async throws {
         let (root, data) = try spread()
-        try FileTree.create("\(data).failed/old")
-        #expect(try await DataDirectoryRemoval.putAside(data) == "\(data).failed")
-        #expect(!FileReading.exists("\(data).failed/old"))
-        #expect(FileReading.link("\(data).failed/pg_wal") == "\(root)/wal.failed")
-        #expect(FileReading.exists("\(data).failed/pg_wal/000000010000000000000001"))
-        #expect(FileReading.exists("\(data).failed/pg_tblspc/16384/PG_15_202209061"))
-        #expect(try FileReading.names(in: "\(root)/space") == ["other"])
-        try FileTree.remove(root)
+        try FileTree.create(FilePath("\(data).failed/old"))
+        #expect(try await DataDirectoryRemoval.putAside(FilePath(data)).string == "\(data).failed")
+        #expect(!FileReading.exists(FilePath("\(data).failed/old")))
+        #expect(FileReading.link(FilePath("\(data).failed/pg_wal"))?.string == "\(root)/wal.failed")
+        #expect(FileReading.exists(FilePath("\(data).failed/pg_wal/000000010000000000000001")))
+        #expect(FileReading.exists(FilePath("\(data).failed/pg_tblspc/16384/PG_15_202209061")))
+        #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["other"])
+        try FileTree.remove(FilePath(root))
     }
 
     @Test(arguments: ["/pgdata", "/pgdata/", "/var/lib", "/data/./pg"])
     func `a volume mounted directly below the root may hold the data`(_ path: String) {
-        #expect(DataDirectoryRemoval.isPossible(path))
+        #expect(DataDirectoryRemoval.isPossible(FilePath(path)))
     }
 
     @Test(arguments: ["/", "//", "/.", "/etc", "/var/", "/./usr", "data", "/a/../etc", ""])
     func `what cannot be a data directory is not removed`(_ path: String) async {
-        await #expect(throws: RemovalError.notADataDirectory(path)) { try await DataDirectoryRemoval.remove(path) }
+        await #expect(throws: RemovalError.notADataDirectory(FilePath(path))) {
+            try await DataDirectoryRemoval.remove(FilePath(path))
+        }
     }
 }

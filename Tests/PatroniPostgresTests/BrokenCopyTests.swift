@@ -4,6 +4,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -17,13 +18,13 @@ private func layOut(_ entries: [String]) throws -> String {
         let parts = entry.split(separator: " -> ").map(String.init)
         let path = "\(root)/\(parts[0])"
         if parts.count == 2 {
-            try FileTree.create(DurableFile.directory(of: path))
+            try FileTree.create(FilePath(path).parent)
             #expect(symlink(parts[1].hasPrefix("..") ? parts[1] : "\(root)/\(parts[1])", path) == 0)
         } else if path.hasSuffix("/") {
-            try FileTree.create(String(path.dropLast()))
+            try FileTree.create(FilePath(String(path.dropLast())))
         } else {
-            try FileTree.create(DurableFile.directory(of: path))
-            try AtomicFile.write(path, path.hasSuffix("PG_VERSION") ? "15\n" : "x")
+            try FileTree.create(FilePath(path).parent)
+            try AtomicFile.write(FilePath(path), path.hasSuffix("PG_VERSION") ? "15\n" : "x")
         }
     }
     return root
@@ -49,14 +50,14 @@ private func layOut(_ entries: [String]) throws -> String {
         (["data/global/pg_control.removed", "data/global/pg_control"], false),
     ]) func `what is no database yet gives way to the next copy`(_ files: [String], _ isUnfinished: Bool) async throws {
         let root = try layOut(files)
-        #expect(UnfinishedCopy.isIn("\(root)/data") == isUnfinished)
+        #expect(UnfinishedCopy.isIn(FilePath("\(root)/data")) == isUnfinished)
         if isUnfinished {
-            let reader = ControlDataReader(dataDirectory: "\(root)/data", programs: installedPrograms)
+            let reader = ControlDataReader(dataDirectory: FilePath("\(root)/data"), programs: installedPrograms)
             #expect(await reader.inspect(by: soon()) == .empty)
-            #expect(try await DataDirectoryRemoval.remove("\(root)/data") == .removed)
-            #expect(try FileReading.names(in: root) == [])
+            #expect(try await DataDirectoryRemoval.remove(FilePath("\(root)/data")) == .removed)
+            #expect(try FileReading.names(in: FilePath(root)) == [])
         }
-        try FileTree.remove(root)
+        try FileTree.remove(FilePath(root))
     }
 }
 
@@ -66,14 +67,14 @@ private func layOut(_ entries: [String]) throws -> String {
     func `what a restore still fills is nobody's to take`(_ command: String) async throws {
         let root = try layOut(["data/backup_label", "data/base/1"])
         let data = "\(root)/data"
-        #expect(UnfinishedCopy.isIn(data))
+        #expect(UnfinishedCopy.isIn(FilePath(data)))
         let script = "sh -c '\(command.replacing("DATA", with: data))"
-        try AtomicFile.write("\(root)/restore", script)
+        try AtomicFile.write(FilePath("\(root)/restore"), script)
         let restore = try DetachedProcess.start("/bin/sh", ["\(root)/restore"], environment: ["PATH": "/usr/bin:/bin"])
-        try await eventually("the restore runs") { !UnfinishedCopy.isIn(data) }
+        try await eventually("the restore runs") { !UnfinishedCopy.isIn(FilePath(data)) }
         kill(-restore.pid, SIGKILL)
-        try await eventually("it is gone") { UnfinishedCopy.isIn(data) }
-        try FileTree.remove(root)
+        try await eventually("it is gone") { UnfinishedCopy.isIn(FilePath(data)) }
+        try FileTree.remove(FilePath(root))
     }
 }
 
@@ -83,12 +84,13 @@ private func layOut(_ entries: [String]) throws -> String {
             "data/PG_VERSION", "data/pg_tblspc/1 -> space", "other/PG_VERSION", "other/pg_tblspc/1 -> space",
             "space/PG_15_1/5/1",
         ])
-        let place = try #require(FileReading.realPath("\(root)/other"))
+        let place = try #require(FileReading.realPath(FilePath("\(root)/other")))
         #expect(
-            try await DataDirectoryRemoval.remove("\(root)/data")
+            try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
                 == .removedExcept(["\(root)/space belongs to the database in \(place): it stays as it is"]))
-        #expect(FileReading.exists("\(root)/space/PG_15_1/5/1") && !FileReading.exists("\(root)/data"))
-        try FileTree.remove(root)
+        #expect(
+            FileReading.exists(FilePath("\(root)/space/PG_15_1/5/1")) && !FileReading.exists(FilePath("\(root)/data")))
+        try FileTree.remove(FilePath(root))
     }
 
     @Test func `only what a cluster of this version has written goes`() async throws {
@@ -97,21 +99,22 @@ private func layOut(_ entries: [String]) throws -> String {
             "space/PG_15_1/1",
             "space/mine", "wal/000000010000000000000001", "wal/00000002.history", "wal/archive_status/", "wal/notes",
         ])
-        let outcome = try await DataDirectoryRemoval.remove("\(root)/data")
+        let outcome = try await DataDirectoryRemoval.remove(FilePath("\(root)/data"))
         #expect(outcome.complaints.count == 2, "\(outcome)")
-        #expect(try FileReading.names(in: "\(root)/space") == ["PG_14_1", "mine"])
-        #expect(try FileReading.names(in: "\(root)/wal") == ["notes"])
-        try FileTree.remove(root)
+        #expect(try FileReading.names(in: FilePath("\(root)/space")) == ["PG_14_1", "mine"])
+        #expect(try FileReading.names(in: FilePath("\(root)/wal")) == ["notes"])
+        try FileTree.remove(FilePath(root))
     }
 
     @Test func `what a broken copy has written down goes with it`() async throws {
         let root = try layOut(["data/pg_wal/1", "space/PG_15_1/5/1", "far/PG_15_1/5/1"])
-        try CopyRecord(folders: [OutsideFolder(kind: .tablespace, path: "\(root)/space")]).write("\(root)/data")
-        #expect(try await DataDirectoryRemoval.remove("\(root)/data") == .removed)
-        #expect(try FileReading.names(in: "\(root)/space") == [])
-        #expect(FileReading.exists("\(root)/far/PG_15_1/5/1"), "of that one nothing was said")
-        #expect(try FileReading.names(in: root) == ["far", "space"])
-        try FileTree.remove(root)
+        try CopyRecord(folders: [OutsideFolder(kind: .tablespace, path: FilePath("\(root)/space"))]).write(
+            FilePath("\(root)/data"))
+        #expect(try await DataDirectoryRemoval.remove(FilePath("\(root)/data")) == .removed)
+        #expect(try FileReading.names(in: FilePath("\(root)/space")) == [])
+        #expect(FileReading.exists(FilePath("\(root)/far/PG_15_1/5/1")), "of that one nothing was said")
+        #expect(try FileReading.names(in: FilePath(root)) == ["far", "space"])
+        try FileTree.remove(FilePath(root))
     }
 }
 
@@ -132,7 +135,7 @@ private struct BrieflySleepingTime: TimeSource {
             let mapping = "\(far)=\(settings.dataDirectory)-far"
             settings.methods["basebackup"] = .array([["tablespace-mapping": .string(mapping)]])
         }
-        let here = two.server.files.data + "-far"
+        let here = two.server.files.data.appendingSuffix("-far")
         try await withMembers(one, two) {
             try await one.bootstrap()
             try await one.value("CREATE TABLESPACE far LOCATION '\(far)'")
@@ -141,7 +144,7 @@ private struct BrieflySleepingTime: TimeSource {
             let script = two.directory + "/pg_basebackup"
             let left = "\(here)/PG_\(InstalledServer.version)_1/5"
             try AtomicFile.write(
-                script,
+                FilePath(script),
                 """
                 #!/bin/sh
                 if [ ! -e \(here) ]; then mkdir -p \(left); echo x > \(left)/1; echo 'error: gone' >&2; exit 1; fi
@@ -151,24 +154,24 @@ private struct BrieflySleepingTime: TimeSource {
             programs.programNames["pg_basebackup"] = String(repeating: "../", count: 20) + script.dropFirst()
             let creation = ReplicaCreation(two.server, programs, logger: testLogger, time: BrieflySleepingTime())
             #expect(try await creation.create(from: one.endpoint) == "basebackup")
-            #expect(!FileReading.exists(left) && !FileReading.exists(CopyRecord.path(two.server.files.data)))
+            #expect(!FileReading.exists(FilePath(left)) && !FileReading.exists(CopyRecord.path(two.server.files.data)))
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
             #expect(try await two.value("SELECT count(*) FROM t") == "100")
         }
-        try FileTree.remove(far)
+        try FileTree.remove(FilePath(far))
     }
 
     @Test func `config_dir may be missing, here and on a replica`() async throws {
-        let one = try TestMember("one") { $0.configDirectory = $0.dataDirectory + "-etc" }
-        let two = try TestMember("two") { $0.configDirectory = $0.dataDirectory + "-etc" }
+        let one = try TestMember("one") { $0.configDirectory = $0.dataDirectory.appendingSuffix("-etc") }
+        let two = try TestMember("two") { $0.configDirectory = $0.dataDirectory.appendingSuffix("-etc") }
         try await withMembers(one, two) {
             try await one.bootstrap()
-            #expect(try await one.value("SHOW config_file") == one.server.files.configuration)
+            #expect(try await one.value("SHOW config_file") == one.server.files.configuration.string)
             try await two.clone(from: one)
             try await two.startFollowing(one)
             try await two.catchUp(with: one)
-            #expect(try await two.value("SHOW hba_file") == two.server.files.hostBasedAuthentication)
+            #expect(try await two.value("SHOW hba_file") == two.server.files.hostBasedAuthentication.string)
             // Somebody has emptied it: the data directory has copies.
             try await two.stop()
             try FileTree.remove(two.server.files.configurationDirectory)

@@ -4,6 +4,7 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -22,7 +23,7 @@ import Testing
 
     private func withDirectory(_ body: (String) async throws -> Void) async throws {
         let directory = try makePostgresDirectory()
-        defer { try? FileTree.remove(directory) }
+        defer { try? FileTree.remove(FilePath(directory)) }
         try await body(directory)
     }
 
@@ -36,7 +37,7 @@ import Testing
             await callbacks.drain()
             await callbacks.stopped(as: .primary)
             await callbacks.drain()
-            let log = try FileReading.text(directory + "/log")
+            let log = try FileReading.text(FilePath(directory + "/log"))
             #expect(
                 log
                     == "first on_start replica batman\nfirst on_role_change primary batman\n")
@@ -49,14 +50,14 @@ import Testing
             let quick = "/bin/sh -c 'echo quick $1 >> \(directory)/log' sh"
             let callbacks = scripts(["on_start": slow, "on_reload": quick, "on_role_change": quick])
             await callbacks.started(as: .replica)
-            try await eventually("the slow one") { FileReading.exists(directory + "/log") }
+            try await eventually("the slow one") { FileReading.exists(FilePath(directory + "/log")) }
             await callbacks.reloaded(as: .replica)
             try await eventually("the reload's") {
-                try FileReading.text(directory + "/log").contains("quick on_reload")
+                try FileReading.text(FilePath(directory + "/log")).contains("quick on_reload")
             }
             await callbacks.roleChanged(to: .primary)
             await callbacks.drain()
-            let log = try FileReading.text(directory + "/log")
+            let log = try FileReading.text(FilePath(directory + "/log"))
             #expect(
                 log == "begun\nquick on_reload\nquick on_role_change\n")
         }

@@ -5,6 +5,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 

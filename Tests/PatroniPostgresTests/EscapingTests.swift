@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -39,7 +40,7 @@ import Testing
                 try await member.value(
                     "ALTER SYSTEM SET synchronous_standby_names = \(SQLQuoting.literal(names.escaping(["\n": " "])))")
 
-                try AtomicFile.write(file, ConfigurationText.setting("app.text", text), mode: 0o644)
+                try AtomicFile.write(FilePath(file), ConfigurationText.setting("app.text", text), mode: 0o644)
                 let setting = try await member.value("SELECT setting FROM pg_file_settings WHERE name = 'app.text'")
                 #expect(bytes(setting) == bytes(text))
             }

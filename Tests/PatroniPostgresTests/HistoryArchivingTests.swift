@@ -4,6 +4,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -35,7 +36,7 @@ import Testing
         // As long as it streams it looks at no history: as root, tests write what it may not read for a moment.
         let (wal, skipped) = (new.server.files.wal, (2...last).map { Timeline($0) })
         try SkippedTimelines.write(skipped, leaving: Timeline(1), in: wal)
-        for timeline in skipped { giveToServer(HistoryFile.path(of: timeline, in: wal)) }
+        for timeline in skipped { giveToServer(HistoryFile.path(of: timeline, in: wal).string) }
         try await old.stop()
         try await meanwhile()
         try await new.promote()
@@ -51,12 +52,12 @@ import Testing
     }
 
     private func histories(in archive: String) throws -> [String] {
-        try FileReading.names(in: archive).filter(WalArchiving.isHistory)
+        try FileReading.names(in: FilePath(archive)).filter(WalArchiving.isHistory)
     }
 
     @Test func `a restore to the latest timeline gets past the numbers that were left out`() async throws {
         let archive = try makePostgresDirectory()
-        defer { try? FileTree.remove(archive) }
+        defer { try? FileTree.remove(FilePath(archive)) }
         let (old, new, restored) = (
             try member("old", archive), try member("new", archive), try member("restored", archive)
         )
@@ -69,7 +70,7 @@ import Testing
             try await archiving(new).complete(Timeline(4))
             let found = try histories(in: archive)
             #expect(found == ["00000002.history", "00000003.history", "00000004.history"])
-            let order = found.map { FileReading.modificationTime("\(archive)/\($0)")?.microseconds ?? 0 }
+            let order = found.map { FileReading.modificationTime(FilePath("\(archive)/\($0)"))?.microseconds ?? 0 }
             #expect(order == order.sorted(by: >), "at no time one of them was the last")
 
             try await new.value("SELECT pg_switch_wal()")
@@ -87,25 +88,25 @@ import Testing
     @Test(arguments: [true, false])
     func `a history that the archive has already stays, and holds up nothing`(_ canLook: Bool) async throws {
         let archive = try makePostgresDirectory()
-        defer { try? FileTree.remove(archive) }
+        defer { try? FileTree.remove(FilePath(archive)) }
         let (old, new) = (try member("old", archive), try member("new", archive, restores: canLook))
         try await withMembers(old, new) {
             try await old.bootstrap()
             try await new.clone(from: old)
             let (path, other) = ("\(archive)/00000002.history", "1\t0/2000000\tanother promotion\n")
             try await promote(new, after: old, leavingOutUntil: 2) {
-                try AtomicFile.write(path, other)
+                try AtomicFile.write(FilePath(path), other)
                 giveToServer(path)
             }
             var archiving = try await archiving(new)
             (archiving.attempts, archiving.patience) = (1, .milliseconds(500))
             await archiving.complete(Timeline(3))
-            #expect(try FileReading.text(path) == other)
+            #expect(try FileReading.text(FilePath(path)) == other)
             #expect(HistoryMark.read(Timeline(2), in: new.server.files.archiveStatus) != .ready)
             let segment = try #require(try await new.value("SELECT pg_walfile_name(pg_current_wal_lsn())"))
             try await new.value("CREATE TABLE t AS SELECT 1 AS id")
             try await new.value("SELECT pg_switch_wal()")
-            try await eventually("\(segment) in the archive") { FileReading.exists("\(archive)/\(segment)") }
+            try await eventually("\(segment) in the archive") { FileReading.exists(FilePath("\(archive)/\(segment)")) }
         }
     }
 }
@@ -116,27 +117,28 @@ import Testing
     private let segment = "000000010000000000000003"
 
     private func withWaitingFiles(_ body: (WalArchiving) async throws -> Void) async throws {
-        defer { try? FileTree.remove(data) }
-        try FileTree.create(data + "/pg_wal/archive_status")
+        defer { try? FileTree.remove(FilePath(data)) }
+        try FileTree.create(FilePath(data + "/pg_wal/archive_status"))
         for name in [history, segment] {
-            try AtomicFile.write("\(data)/pg_wal/\(name)", "x")
-            try AtomicFile.write("\(data)/pg_wal/archive_status/\(name).ready", "")
+            try AtomicFile.write(FilePath("\(data)/pg_wal/\(name)"), "x")
+            try AtomicFile.write(FilePath("\(data)/pg_wal/archive_status/\(name).ready"), "")
         }
         let settings = PostgresSettings(
-            listenAddresses: "", port: 0, connectAddress: Endpoint(host: "", port: 0), dataDirectory: data, passfile: ""
+            listenAddresses: "", port: 0, connectAddress: Endpoint(host: "", port: 0), dataDirectory: FilePath(data),
+            passfile: ""
         )
         let programs = PostgresPrograms(binDirectory: "")
         try await body(WalArchiving(files: ServerFiles(settings), programs: programs, logger: testLogger))
     }
 
-    private func marks() throws -> [String] { try FileReading.names(in: data + "/pg_wal/archive_status") }
+    private func marks() throws -> [String] { try FileReading.names(in: FilePath(data + "/pg_wal/archive_status")) }
 
     @Test func `an archive that does not answer is not waited for again`() async throws {
         try await withWaitingFiles { archiving in
             var archiving = archiving
             archiving.patience = .milliseconds(300)
             await archiving.archiveReady("echo %f >> asked; exec sleep 3600", by: .distantFuture)
-            let (asked, marks) = (try FileReading.text(data + "/asked"), try marks())
+            let (asked, marks) = (try FileReading.text(FilePath(data + "/asked")), try marks())
             #expect(asked == history + "\n")
             #expect(marks == [segment + ".ready", history + ".ready"].sorted())
         }
@@ -151,7 +153,7 @@ import Testing
             await archiving.archiveReady("cp %p archived.%f", by: soon())
             marks = try self.marks()
             #expect(marks == [history + ".done"])
-            #expect(FileReading.exists("\(data)/archived.\(history)"))
+            #expect(FileReading.exists(FilePath("\(data)/archived.\(history)")))
         }
     }
 }

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -130,7 +131,7 @@ import Testing
             let crashed = try await agrees(server)
             #expect(crashed.state == .inProduction && crashed.state.isUnclean && crashed.allowsRewind)
             #expect(await server.control.inspect(by: soon()) == .holds(crashed))
-            #expect(DataDirectoryVersion.read(server.data).map { $0 >= 13 } == true)
+            #expect(DataDirectoryVersion.read(FilePath(server.data)).map { $0 >= 13 } == true)
         }
     }
 
@@ -166,9 +167,9 @@ import Testing
     @Test func `empty, unreadable and inaccessible are three things`() async throws {
         try await withServer { server in
             let path = server.directory + "/other"
-            let reader = ControlDataReader(dataDirectory: path, programs: server.programs)
+            let reader = ControlDataReader(dataDirectory: FilePath(path), programs: server.programs)
             #expect(await reader.inspect(by: soon()) == .empty)
-            try FileTree.create(path + "/lost+found")
+            try FileTree.create(FilePath(path + "/lost+found"))
             try await server.write(path + "/.hidden", "")
             #expect(await reader.inspect(by: soon()) == .empty)
             try await server.write(path + "/PG_VERSION", "15\n")
@@ -177,7 +178,7 @@ import Testing
                 return
             }
             #expect(reason.contains("global/pg_control: No such file or directory"))
-            let inside = ControlDataReader(dataDirectory: path + "/PG_VERSION/x", programs: server.programs)
+            let inside = ControlDataReader(dataDirectory: FilePath(path + "/PG_VERSION/x"), programs: server.programs)
             guard case .inaccessible = await inside.inspect(by: soon()) else {
                 Issue.record("a file is in the way")
                 return
@@ -188,9 +189,9 @@ import Testing
     @Test func `a damaged control file is not believed`() async throws {
         try await withServer { server in
             let path = server.data + "/global/pg_control"
-            var bytes = try FileReading.bytes(path)
+            var bytes = try FileReading.bytes(FilePath(path))
             bytes[40] ^= 1
-            try await offPool { [bytes] () throws(FileError) in try AtomicFile.write(path, bytes) }
+            try await offPool { [bytes] () throws(FileError) in try AtomicFile.write(FilePath(path), bytes) }
             guard case .unreadable = await server.control.inspect(by: soon()) else {
                 Issue.record("the checksum is wrong")
                 return

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -212,21 +213,21 @@ import Testing
             #expect(replay.isComplete && replay.transactions.count == 40)
             let (tail, folder) = (replay.tail, try #require(replay.tail.folder))
 
-            try DurableFile.move("\(folder)/catalog.json", to: "\(folder)/aside")
+            try DurableFile.move(FilePath("\(folder)/catalog.json"), to: FilePath("\(folder)/aside"))
             let legacy = try await LostReplay(tail, new: replay.new)
             #expect(legacy.transactions.count == 40 && !legacy.transactions.contains(where: \.isExact))
             #expect(legacy.script.contains("\n-- INSERT INTO public.t (id, v) VALUES (40, 'xxx"))
-            try DurableFile.move("\(folder)/aside", to: "\(folder)/catalog.json")
+            try DurableFile.move(FilePath("\(folder)/aside"), to: FilePath("\(folder)/catalog.json"))
 
-            let wal = try WALFolder(folder, timelines: tail.timelines)
+            let wal = try WALFolder(FilePath(folder), timelines: tail.timelines)
             let file = try #require(wal.file(of: wal.segment(of: tail.fork)))
             #expect(truncate("\(folder)/\(file)", off_t(tail.fork.rawValue % wal.segmentSize + 30000)) == 0)
             let truncated = try await LostReplay(tail, new: replay.new)
             #expect(truncated.transactions.count < 40)
             #expect(truncated.script.contains("-- INCOMPLETE: the kept WAL is damaged or truncated"))
 
-            try AtomicFile.write("\(folder)/lost.json", "{")
-            let kept = KeptTails(data: "", wal: "", directory: DurableFile.directory(of: folder))
+            try AtomicFile.write(FilePath("\(folder)/lost.json"), "{")
+            let kept = KeptTails(data: "", wal: "", directory: FilePath(folder).parent)
             #expect(kept.unreadable(member: "old").map(\.fork) == [tail.fork])
         }
     }

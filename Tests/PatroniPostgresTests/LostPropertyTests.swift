@@ -4,6 +4,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -100,7 +101,7 @@ import Testing
             // The executable part must run even if the output is incomplete.
             let failure = try await replay.run()
             if failure != nil, let path = getenv("PATRONI_LOST_SCRIPT") {
-                try AtomicFile.write(String(cString: path), replay.script)
+                try AtomicFile.write(FilePath(String(cString: path)), replay.script)
             }
             try #require(failure == nil, "seeds \(seeds)")
             for (seed, round) in zip(seeds, rounds) {

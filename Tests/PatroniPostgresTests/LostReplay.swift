@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -24,7 +25,7 @@ struct LostReplay {
         let folder = try #require(tail.folder, "\(tail)")
         let bytes = await offPool { () -> [UInt8] in
             var bytes: [UInt8] = []
-            TailDecoder.decode(folder) { bytes += ($0.line + "\n").utf8 }
+            TailDecoder.decode(FilePath(folder)) { bytes += ($0.line + "\n").utf8 }
             return bytes
         }
         var (parser, renderer) = (LossEventParser(), ReplayScript())

@@ -4,6 +4,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -16,7 +17,7 @@ import Testing
 @Suite(.fewAtATime) struct LostWALTests {
     /// What the server has committed since `fork`, with the names of its own catalogue.
     private func loss(of server: TestServer, since fork: LSN) async throws -> (Loss, CommittedRows) {
-        let wal = try WALFolder(server.data + "/pg_wal", timelines: [Timeline(1)])
+        let wal = try WALFolder(FilePath(server.data + "/pg_wal"), timelines: [Timeline(1)])
         #expect(wal.header.format.version == InstalledServer.version)
         let reading = TailReading(wal: wal, fork: fork, deadline: soon(), time: time)
         let (rows, problems) = try reading.rows(from: reading.beginning())
@@ -166,14 +167,14 @@ import Testing
                     "postgres public.late 7 0 0 made", "postgres public.t 2 0 1",
                 ])
             let folder = try #require(tail.folder)
-            #expect(folder.hasPrefix(old.server.files.data + ".lost/"))
+            #expect(folder.hasPrefix("\(old.server.files.data).lost/"))
             // Another attempt finds that it is done.
             #expect(await keeper(old).keep(fork, names: names) == tail)
 
             #expect(await old.rewind.run(from: ServerAddress(new.endpoint), by: soon(60)) == .rewound)
             let kept = KeptTails(data: old.server.files.data, wal: old.server.files.wal, directory: nil)
             #expect(kept.all().map(\.tail) == [tail])
-            let copy = try WALFolder(folder, timelines: tail.timelines)
+            let copy = try WALFolder(FilePath(folder), timelines: tail.timelines)
             let reading = TailReading(wal: copy, fork: tail.fork, deadline: soon(), time: time)
             let again = try reading.rows(from: try #require(tail.begin)).rows
             #expect(again.transactions == 5)
@@ -199,7 +200,7 @@ import Testing
             #expect(small.problems.contains { $0.contains("postgresql.lost_wal.size is 1000") })
 
             var server = old.server
-            server.settings.lostWAL.directory = old.directory + "/log/no folder"
+            server.settings.lostWAL.directory = FilePath(old.directory + "/log/no folder")
             let nowhere = await TailKeeper(server: server, logger: testLogger, time: time).keep(fork, names: names)
             #expect(nowhere.loss?.rows == 1)
             #expect(!nowhere.isWritten)

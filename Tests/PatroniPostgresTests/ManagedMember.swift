@@ -5,6 +5,7 @@ import Logging
 import PatroniClusterModel
 import PatroniConfiguration
 import Synchronization
+import SystemPackage
 
 @testable import PatroniMajorUpgrade
 @testable import PatroniPostgres
@@ -37,7 +38,7 @@ extension TestMember {
     /// Gives files in the data directory to the server's user, which might differ from the test's.
     func takeOwnership(of paths: [String]) {
         var owner = stat()
-        stat(server.files.data, &owner)
+        stat(server.files.data.string, &owner)
         for path in paths { chown("\(server.files.data)/\(path)", owner.st_uid, owner.st_gid) }
     }
 
@@ -46,7 +47,7 @@ extension TestMember {
             "scope": .string(server.scope), "name": .string(server.name.text), "restapi": ["listen": "127.0.0.1:1"],
             "embedded": ["path": .string(directory + "/store")],
             "postgresql": [
-                "listen": "127.0.0.1:1", "data_dir": .string(server.files.data),
+                "listen": "127.0.0.1:1", "data_dir": .string(server.files.data.string),
                 "authentication": ["replication": ["username": "replicator"]],
             ],
         ])

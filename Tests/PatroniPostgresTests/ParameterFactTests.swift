@@ -1,6 +1,7 @@
 // What every single setting of PostgreSQL accepts, by version: Tests/Facts/ParameterFactTests.tsv, row by row.
 
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniPostgres
@@ -53,7 +54,7 @@ import Testing
 
     @Test func `each setting accepts what PostgreSQL accepts`() throws {
         let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        let text = try FileReading.text("\(root)/Tests/Facts/ParameterFactTests.tsv")
+        let text = try FileReading.text(FilePath("\(root)/Tests/Facts/ParameterFactTests.tsv"))
         let facts = Dictionary(grouping: text.split(separator: "\n").compactMap(Fact.init), by: \.id)
         #expect(facts.count > 390)
         for (id, rows) in facts {

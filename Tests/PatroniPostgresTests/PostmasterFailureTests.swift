@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -13,29 +14,29 @@ import Testing
         _ server: TestServer, _ options: [(name: String, value: String)] = [], sharedOutput: String = "/dev/null"
     ) async throws -> String {
         let launch = server.launch(options)
-        let formerList = await PostmasterFailure.logList(in: server.data)
+        let formerList = await PostmasterFailure.logList(in: FilePath(server.data))
         let postmaster = try await Postmaster.start(launch, programs: server.programs)
         var status: Int32?
         if case .exited(let code) = await postmaster.waitUntilReady(by: soon()) { status = code }
         try #require(status != nil, "PostgreSQL runs")
-        let version = try #require(DataDirectoryVersion.read(server.data))
+        let version = try #require(DataDirectoryVersion.read(FilePath(server.data)))
         let failure = PostmasterFailure(
             launch: launch, programs: server.programs, version: version, formerList: formerList,
-            sharedOutput: sharedOutput)
+            sharedOutput: FilePath(sharedOutput))
         return await failure.text(status: status, by: soon())
     }
 
     @Test(arguments: ["on", "off"]) func `a typo is told with its file and line`(collector: String) async throws {
         try await withServer { server in
             let file = server.data + "/postgresql.conf"
-            let text = try FileReading.text(file)
+            let text = try FileReading.text(FilePath(file))
             try await server.write(file, text + "shared_bufers = 1\n")
             let line = text.split(separator: "\n", omittingEmptySubsequences: false).count
             #expect(
                 try await failure(server, [("logging_collector", collector)])
                     == "unrecognized configuration parameter \"shared_bufers\" in file \"\(file)\" line \(line)")
             // Nothing is left of the check.
-            #expect(!FileReading.exists(server.data + "/postmaster.pid"))
+            #expect(!FileReading.exists(FilePath(server.data + "/postmaster.pid")))
         }
     }
 
@@ -50,7 +51,7 @@ import Testing
                     "-subj", "/CN=m", "-keyout", key, "-out", certificate,
                 ], by: soon())
             try #require(made.isSuccess, "\(made.errorOutput)")
-            try FileOwnership.setMode(0o644, of: key)
+            try FileOwnership.setMode(0o644, of: FilePath(key))
             let why = try await failure(server, [("ssl", "on"), ("ssl_cert_file", certificate), ("ssl_key_file", key)])
             #expect(why.hasPrefix("private key file \"\(key)\" has group or world access ("), "\(why)")
             #expect(why.contains("0600"), "\(why)")
@@ -60,7 +61,7 @@ import Testing
     @Test func `what the log collector wrote is told, but nothing of an earlier start`() async throws {
         try await withServer { server in
             let file = server.data + "/pg_hba.conf"
-            let text = try FileReading.text(file)
+            let text = try FileReading.text(FilePath(file))
             for method in ["first", "second"] {
                 try await server.write(file, "local all all \(method)\n" + text)
                 let why = try await failure(server)

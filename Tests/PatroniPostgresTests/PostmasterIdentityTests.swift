@@ -4,6 +4,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -20,7 +21,7 @@ import Testing
             """
         let made = try await programs.run("/bin/sh", ["-c", script], by: soon())
         try #require(made.isSuccess, "\(made.errorOutput)")
-        programs.binDirectory = folder
+        programs.binDirectory = FilePath(folder)
         return programs
     }
 
@@ -33,21 +34,21 @@ import Testing
             let programs = try await renamedPrograms(in: server.directory)
             let postmaster = try await Postmaster.start(server.launch(), programs: programs)
             #expect(await postmaster.waitUntilReady(by: soon()) == .ready)
-            #expect(ProcessTable.executable(of: postmaster.pid)?.hasSuffix("/.postgres-wrapped") == true)
+            #expect(ProcessTable.executable(of: postmaster.pid)?.fileName == ".postgres-wrapped")
             #expect(await attached(server) == postmaster.pid)
-            #expect(ServerPrograms.folder(ofServerIn: server.data) == server.directory + "/programs")
-            let environment = Postmaster.ignoringStalePid(in: server.data, programName: "postgres")
+            #expect(ServerPrograms.folder(ofServerIn: FilePath(server.data))?.string == server.directory + "/programs")
+            let environment = Postmaster.ignoringStalePid(in: FilePath(server.data), programName: "postgres")
             #expect(environment.isEmpty, "PostgreSQL would ignore the lock of a server that lives")
 
             // The clock was set since: the server seems to be younger than its file.
             let path = server.data + "/postmaster.pid"
-            let text = try FileReading.text(path)
+            let text = try FileReading.text(FilePath(path))
             var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
             lines[2] = "1000"
             try await server.write(path, lines.joined(separator: "\n"))
             #expect(await attached(server) == postmaster.pid)
             // And a disk that doesn't answer keeps the file.
-            #expect(PidOwner.search(server.data) == .postmaster(postmaster.pid))
+            #expect(PidOwner.search(FilePath(server.data)) == .postmaster(postmaster.pid))
             try await server.write(path, text)
 
             // What is left of a renamed server is found, too.
@@ -63,7 +64,7 @@ import Testing
             #expect(await attached(server) == nil)
             #expect(
                 await Postmaster.terminateLeftovers(
-                    dataDirectory: server.data, programs: server.programs, by: soon()))
+                    dataDirectory: FilePath(server.data), programs: server.programs, by: soon()))
             #expect(ProcessTable.entry(backend)?.isAlive != true)
             _ = await running.value
         }
@@ -79,15 +80,17 @@ import Testing
                     shell, ["-c", "cd \(place) && exec sleep 600"], environment: EnvironmentVariables.current)
                 try await eventually("it works there") { ProcessTable.entry(stranger.pid)?.name == "sleep" }
                 let file = try #require(PostmasterFile("\(stranger.pid)\n\(server.data)\n1000\n"))
-                #expect(file.owner(in: server.data, programName: "postgres") == .stranger(isElsewhere: isElsewhere))
+                #expect(
+                    file.owner(in: FilePath(server.data), programName: "postgres")
+                        == .stranger(isElsewhere: isElsewhere))
                 try await server.write(server.data + "/postmaster.pid", "\(stranger.pid)\n\(server.data)\n1000\n")
                 #expect(await attached(server) == nil)
-                let environment = Postmaster.ignoringStalePid(in: server.data, programName: "postgres")
+                let environment = Postmaster.ignoringStalePid(in: FilePath(server.data), programName: "postgres")
                 #expect(environment == (isElsewhere ? ["PG_GRANDPARENT_PID": "\(stranger.pid)"] : [:]))
                 _ = try stranger.send(SIGKILL)
                 await stranger.waitForExit()
             }
-            try DurableFile.remove(server.data + "/postmaster.pid")
+            try DurableFile.remove(FilePath(server.data + "/postmaster.pid"))
         }
     }
 

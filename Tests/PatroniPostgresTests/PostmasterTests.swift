@@ -5,6 +5,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -100,7 +101,8 @@ import Testing
             var zombie: ProcessEntry?
             let deadline = soon()
             while zombie?.state != "Z", time.now < deadline {
-                zombie = (try? FileReading.text(file)).flatMap { Int32($0.trimmed) }.flatMap(ProcessTable.entry)
+                zombie = (try? FileReading.text(FilePath(file))).flatMap { Int32($0.trimmed) }.flatMap(
+                    ProcessTable.entry)
                 await time.sleep(until: time.now + .milliseconds(20))
             }
             let pid = try #require(zombie.map(\.pid))
@@ -128,14 +130,14 @@ import Testing
             #expect(await postmaster.clientBackends().map(\.pid) == [backend])
             #expect(
                 await Postmaster.terminateLeftovers(
-                    dataDirectory: server.data, programs: server.programs, by: soon()) == false, "it lives")
+                    dataDirectory: FilePath(server.data), programs: server.programs, by: soon()) == false, "it lives")
             #expect(try postmaster.process.send(SIGKILL))
             await postmaster.waitForExit()
             #expect(await inspection.status(of: postmaster, by: soon()) == .stopped)
             #expect(ProcessTable.entry(backend)?.isAlive == true)
             #expect(
                 await Postmaster.terminateLeftovers(
-                    dataDirectory: server.data, programs: server.programs, by: soon()))
+                    dataDirectory: FilePath(server.data), programs: server.programs, by: soon()))
             #expect(ProcessTable.entry(backend)?.isAlive != true)
             _ = await running.value
             let next = try await server.start()

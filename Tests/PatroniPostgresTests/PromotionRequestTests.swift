@@ -4,6 +4,7 @@ import Glibc
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -24,7 +25,7 @@ import Testing
         var looks: [Bool] { seen.withLock { $0 } }
 
         var now: Moment {
-            let isThere = FileReading.exists(path)
+            let isThere = FileReading.exists(FilePath(path))
             seen.withLock { $0.append(isThere) }
             if isThere { endsLease?.limitPrimary(until: real.now - .seconds(1)) }
             return real.now
@@ -63,11 +64,11 @@ import Testing
             let ending = Permission()
             ending.limitPrimary(until: time.now + .seconds(1000))
             #expect(await !promote(standby, ending, Witness(path, endsLease: ending)))
-            #expect(!FileReading.exists(path))
+            #expect(!FileReading.exists(FilePath(path)))
             // An earlier agent was killed in between.
             try await server.write(path, "")
             await standby.withdrawPromotion()
-            #expect(!FileReading.exists(path))
+            #expect(!FileReading.exists(FilePath(path)))
             let inspection = Inspection(server.settings, .heartbeat)
             #expect(try await inspection.running(by: soon()).isPrimary == false)
 
@@ -80,7 +81,7 @@ import Testing
 
             _ = await standby.stop(.immediate, by: soon())
             #expect(await !promote(standby, valid, Witness(path)))
-            #expect(!FileReading.exists(path), "the next server would find it")
+            #expect(!FileReading.exists(FilePath(path)), "the next server would find it")
         }
     }
 }

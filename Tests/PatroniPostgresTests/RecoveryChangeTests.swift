@@ -2,6 +2,7 @@
 // Facts: HA-254, HA-256, HA-257, HA-259, HA-260.
 
 import PatroniClusterModel
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -27,7 +28,7 @@ import Testing
                 name: name, setting: value, type: "string",
                 context: name == "primary_conninfo"
                     ? conninfoContext : name.hasPrefix("recovery_target") ? "postmaster" : "sighup",
-                sourceFile: server.files.configuration)
+                sourceFile: server.files.configuration.string)
         }
         return RunningRecovery(
             parameters: parameters, receiver: nil, hasStandbySignal: true,

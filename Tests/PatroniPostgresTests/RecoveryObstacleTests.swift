@@ -3,6 +3,7 @@
 import Glibc
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -13,13 +14,13 @@ import Testing
 @Suite("Obstacles to recovery", .fewAtATime) struct RecoveryObstacleTests {
     @Test func `blank lock files are removed, but never those of a running server`() async throws {
         try await withServer { server in
-            let files = BlankLockFiles(dataDirectory: server.data)
+            let files = BlankLockFiles(dataDirectory: FilePath(server.data))
             let pidFile = server.data + "/postmaster.pid"
             let sockets = BlankLockFiles.socketLocks(
                 in: "@abstract, \"\(server.directory)\"", port: server.settings.port)
             try await server.write(pidFile, "")
-            try await server.write(try #require(sockets.first), String(repeating: "\0", count: 60))
-            #expect(await files.remove(socketLocks: sockets) == [pidFile] + sockets)
+            try await server.write(try #require(sockets.first).string, String(repeating: "\0", count: 60))
+            #expect(await files.remove(socketLocks: sockets) == [FilePath(pidFile)] + sockets)
 
             let postmaster = try await server.start()
             #expect(await files.remove(socketLocks: sockets) == [])
@@ -31,7 +32,7 @@ import Testing
 
     @Test func `a replica is cloned and streams although the pgpass file cannot be written`() async throws {
         let primary = try TestMember("primary")
-        let replica = try TestMember("replica") { $0.passfile = $0.dataDirectory + ".missing/pgpass" }
+        let replica = try TestMember("replica") { $0.passfile = $0.dataDirectory.appendingSuffix(".missing/pgpass") }
         try await withMembers(primary, replica) {
             try await primary.bootstrap()
             try await replica.clone(from: primary)
@@ -41,7 +42,7 @@ import Testing
             #expect(ServerFileWriter.permissions(fallback) == 0o600)
             #expect(try !FileReading.text(replica.server.files.configuration).contains("rep pass"))
 
-            try FileTree.create(DurableFile.directory(of: replica.server.settings.passfile))
+            try FileTree.create(replica.server.settings.passfile.parent)
             let recovery = RecoveryConfiguration.following(primary.endpoint, replica.server, useSlots: false)
             let change = try await replica.configuration.apply(
                 WantedConfiguration(parameters: replica.parameters, recovery: recovery))
@@ -62,7 +63,7 @@ import Testing
             // As if the volume had been too full for the segment with the end of the record.
             for member in [new, old] {
                 try await member.crash()
-                try DurableFile.remove("\(member.server.files.wal)/\(last)")
+                try DurableFile.remove(FilePath("\(member.server.files.wal)/\(last)"))
             }
             try await new.startFollowing(nil)
             try await new.promote()

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 

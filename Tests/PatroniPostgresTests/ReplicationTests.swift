@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -173,7 +174,7 @@ import Testing
             let creation = ReplicaCreation(member.server, member.programs, logger: testLogger)
             #expect(creation.worksWithoutMember)
             #expect(try await creation.create(from: nil as Endpoint?) == "wal_e")
-            let got = try FileReading.text(member.server.files.data + "/got")
+            let got = try FileReading.text(member.server.files.data.appending("got"))
             #expect(got.contains("--scope=test --role=replica --datadir=") && got.hasSuffix("--connstring=\n"))
             #expect(try await creation.create(from: member.endpoint) == "wal_e")
         }

@@ -6,6 +6,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -112,7 +113,7 @@ import Testing
                 return
             }
             #expect(why.hasPrefix("unrecognized configuration parameter \"shared_bufers\" in file"), "\(why)")
-            _ = try await three.programs.run("sed", ["-i", "/shared_bufers/d", file], by: soon())
+            _ = try await three.programs.run("sed", ["-i", "/shared_bufers/d", file.string], by: soon())
             #expect(await three.rewind.run(from: ServerAddress(two.endpoint), by: soon(60)) == .rewound)
             try await three.startFollowing(two)
             try await three.catchUp(with: two)
@@ -239,9 +240,9 @@ import Testing
             #expect(await whyUnknown()?.contains("is another database: its system identifier is ") == true)
 
             // Nor may it pass for one when nobody can tell which database ours is.
-            let control = ours.server.files.data + "/global/pg_control"
-            #expect(rename(control, control + ".aside") == 0)
-            defer { rename(control + ".aside", control) }
+            let control = ours.server.files.data.appending("global/pg_control")
+            #expect(rename(control.string, control.appendingSuffix(".aside").string) == 0)
+            defer { rename(control.appendingSuffix(".aside").string, control.string) }
             #expect(await whyUnknown()?.contains("pg_control") == true)
         }
     }
@@ -250,7 +251,7 @@ import Testing
         let member = try TestMember("one") { settings in
             settings.parameters["archive_mode"] = "on"
             // Fails until the directory is there.
-            let archive = settings.dataDirectory + "/../archive"
+            let archive = settings.dataDirectory.appending("../archive")
             settings.parameters["archive_command"] = .string("cp %p \(archive)/%f")
         }
         try await withMembers(member) {
@@ -264,10 +265,10 @@ import Testing
             }
             try await member.crash()
             let archive = member.directory + "/archive"
-            try FileTree.create(archive, mode: 0o777)
+            try FileTree.create(FilePath(archive), mode: 0o777)
             try await makeReadable(archive)
             #expect(await member.rewind.recoverInSingleUserMode(by: soon(60)) == nil)
-            #expect(!(try FileReading.names(in: archive)).isEmpty)
+            #expect(!(try FileReading.names(in: FilePath(archive))).isEmpty)
             try await member.startAsPrimary()
             #expect(try await member.value("SELECT id FROM t") == "1")
         }

@@ -5,6 +5,7 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniHA
@@ -16,7 +17,8 @@ extension LocalServer {
     static func sample(version: Int = 150_004, directory: String = "/data/postgresql0") -> LocalServer {
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: 5432,
-            connectAddress: Endpoint(host: "127.0.0.1", port: 5432), dataDirectory: directory, passfile: "/tmp/pgpass0")
+            connectAddress: Endpoint(host: "127.0.0.1", port: 5432), dataDirectory: FilePath(directory),
+            passfile: "/tmp/pgpass0")
         settings.superuser.username = "postgres"
         settings.superuser.password = "zalando"
         settings.replication.username = "replicator"

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniClusterModel
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniPostgres
@@ -12,12 +13,12 @@ import Testing
 
     @Test func `a promotion that did not take place leaves nothing that keeps a standby from starting`() throws {
         try withFolder {
-            try SkippedTimelines.write([Timeline(4), Timeline(5)], leaving: Timeline(3), in: wal)
+            try SkippedTimelines.write([Timeline(4), Timeline(5)], leaving: Timeline(3), in: FilePath(wal))
             #expect(names == ["00000003.history", "00000004.history", "00000005.history"])
             #expect(ready.isEmpty, "the archive must not get them before the new timeline's own")
-            try AtomicFile.write(wal + "/archive_status/00000004.history.ready", "")
-            #expect(HistoryFile.newest(in: wal)?.timeline == Timeline(3), "nobody can follow the others")
-            #expect(try SkippedTimelines.removeUnused(in: wal) == [Timeline(5), Timeline(4)])
+            try AtomicFile.write(FilePath(wal + "/archive_status/00000004.history.ready"), "")
+            #expect(HistoryFile.newest(in: FilePath(wal))?.timeline == Timeline(3), "nobody can follow the others")
+            #expect(try SkippedTimelines.removeUnused(in: FilePath(wal)) == [Timeline(5), Timeline(4)])
             #expect(names == ["00000003.history"])
             #expect(ready.isEmpty)
         }
@@ -25,22 +26,24 @@ import Testing
 
     @Test func `after the promotion they stay, for who comes from an older timeline`() throws {
         try withFolder {
-            try SkippedTimelines.write([Timeline(4)], leaving: Timeline(3), in: wal)
-            try AtomicFile.write(wal + "/00000005.history", "3\t0/5000000\tno recovery target specified\n")
-            #expect(HistoryFile.newest(in: wal)?.timeline == Timeline(5))
-            #expect(try SkippedTimelines.removeUnused(in: wal).isEmpty)
+            try SkippedTimelines.write([Timeline(4)], leaving: Timeline(3), in: FilePath(wal))
+            try AtomicFile.write(FilePath(wal + "/00000005.history"), "3\t0/5000000\tno recovery target specified\n")
+            #expect(HistoryFile.newest(in: FilePath(wal))?.timeline == Timeline(5))
+            #expect(try SkippedTimelines.removeUnused(in: FilePath(wal)).isEmpty)
             #expect(names == ["00000003.history", "00000004.history", "00000005.history"])
             #expect(ready.isEmpty)
         }
     }
 
-    private var names: [String] { ((try? FileReading.names(in: wal)) ?? []).filter { $0 != "archive_status" }.sorted() }
-    private var ready: [String] { ((try? FileReading.names(in: wal + "/archive_status")) ?? []).sorted() }
+    private var names: [String] {
+        ((try? FileReading.names(in: FilePath(wal))) ?? []).filter { $0 != "archive_status" }.sorted()
+    }
+    private var ready: [String] { ((try? FileReading.names(in: FilePath(wal + "/archive_status"))) ?? []).sorted() }
 
     private func withFolder(_ body: () throws -> Void) throws {
-        defer { try? FileTree.remove(wal) }
+        defer { try? FileTree.remove(FilePath(wal)) }
         #expect(mkdir(wal, 0o700) == 0 && mkdir(wal + "/archive_status", 0o700) == 0)
-        try AtomicFile.write(wal + "/00000003.history", "2\t0/3000000\tno recovery target specified\n")
+        try AtomicFile.write(FilePath(wal + "/00000003.history"), "2\t0/3000000\tno recovery target specified\n")
         try body()
     }
 }

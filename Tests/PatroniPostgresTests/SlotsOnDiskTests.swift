@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniPostgres
@@ -31,7 +32,7 @@ import Testing
     }
 
     private static func find(_ directory: String) async -> StrayProgram? {
-        await StrayProgram.find(workingOn: directory, programs, by: SystemTime().now + .seconds(100))
+        await StrayProgram.find(workingOn: FilePath(directory), programs, by: SystemTime().now + .seconds(100))
     }
 
     @Test func `a copy that goes on is waited for`() async throws {

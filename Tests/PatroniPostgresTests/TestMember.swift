@@ -5,6 +5,7 @@ import Logging
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -24,7 +25,7 @@ final class TestMember: Sendable {
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: port,
             connectAddress: Endpoint(host: "127.0.0.1", port: port, database: "postgres"),
-            dataDirectory: directory + "/data", passfile: directory + "/pgpass")
+            dataDirectory: FilePath(directory + "/data"), passfile: FilePath(directory + "/pgpass"))
         settings.binDirectory = programs.binDirectory
         settings.superuser.username = "admin"
         settings.superuser.password = "se'cr:et"
@@ -93,7 +94,7 @@ final class TestMember: Sendable {
     private func start(_ parameters: Parameters) async throws {
         let postmaster = try await Postmaster.start(ServerParameters.launch(server, parameters), programs: programs)
         let outcome = await postmaster.waitUntilReady(by: soon(60))
-        try #require(outcome == .ready, "\((try? FileReading.text(directory + "/log")) ?? "no log")")
+        try #require(outcome == .ready, "\((try? FileReading.text(FilePath(directory + "/log"))) ?? "no log")")
         try await configuration.saveBackups(parameters)
     }
 
@@ -102,7 +103,7 @@ final class TestMember: Sendable {
     }
 
     func postmaster() async throws -> Postmaster {
-        try #require(await Postmaster.attach(dataDirectory: server.files.data, programs: programs, by: soon()))
+        try #require(await Postmaster.attach(dataDirectory: server.files.data.string, programs: programs, by: soon()))
     }
 
     func stop(_ mode: StopMode = .fast) async throws {
@@ -142,12 +143,12 @@ final class TestMember: Sendable {
 
     func remove() async {
         if let postmaster = await Postmaster.attach(
-            dataDirectory: server.files.data, programs: programs, by: soon())
+            dataDirectory: server.files.data.string, programs: programs, by: soon())
         {
             if await postmaster.stop(.immediate, by: soon(10)) != .stopped { _ = await postmaster.kill(by: soon(10)) }
         }
         _ = await Postmaster.terminateLeftovers(dataDirectory: server.files.data, programs: programs, by: soon(10))
-        try? FileTree.remove(directory)
+        try? FileTree.remove(FilePath(directory))
     }
 }
 

@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -18,7 +19,7 @@ func soon(_ seconds: Double = 60) -> Moment { time.now + .seconds(seconds * Pati
 
 /// Where PostgreSQL's programs are; run as `postgres` when we are root, as PostgreSQL refuses to run as root.
 let installedPrograms: PostgresPrograms = {
-    var programs = PostgresPrograms(binDirectory: InstalledServer.folder)
+    var programs = PostgresPrograms(binDirectory: FilePath(InstalledServer.folder))
     if geteuid() == 0 {
         programs.prefix = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"]
     }
@@ -30,13 +31,13 @@ final class TestServer: Sendable {
     let directory: String
     let settings: PostgresSettings
     let programs = installedPrograms
-    var data: String { settings.dataDirectory }
+    var data: String { settings.dataDirectory.string }
 
     /// A fresh primary's data directory, not started.
     init() async throws {
         directory = try Self.makeDirectory()
         settings = try Self.settings(directory)
-        try await Self.copy(try await Template.shared.path(), settings.dataDirectory)
+        try await Self.copy(try await Template.shared.path(), settings.dataDirectory.string)
         try await configure()
     }
 
@@ -47,7 +48,7 @@ final class TestServer: Sendable {
         let result = try await programs.run(
             .baseBackup,
             [
-                "-D", settings.dataDirectory, "-X", "stream", "--checkpoint=fast", "--no-sync",
+                "-D", settings.dataDirectory.string, "-X", "stream", "--checkpoint=fast", "--no-sync",
                 "-d", primary.settings.localReplicationConnection().text,
             ], by: soon(60))
         try #require(result.isSuccess, "\(result.errorOutput)")
@@ -76,39 +77,39 @@ final class TestServer: Sendable {
 
     /// Writes a file that belongs to the server's user. Off the pool: fsync takes long on a busy disk.
     func write(_ path: String, _ text: String) async throws {
-        try await offPool { () throws(FileError) in try AtomicFile.write(path, text) }
+        try await offPool { () throws(FileError) in try AtomicFile.write(FilePath(path), text) }
         if geteuid() == 0, let user = SystemUser.named("postgres") { _ = chown(path, user.id, gid_t.max) }
     }
 
     func launch(_ options: [(name: String, value: String)] = []) -> PostmasterLaunch {
         PostmasterLaunch(
-            dataDirectory: data, configurationFile: data + "/postgresql.conf", options: options)
+            dataDirectory: FilePath(data), configurationFile: FilePath(data + "/postgresql.conf"), options: options)
     }
 
     /// Starts it and waits until it accepts connections.
     func start(_ options: [(name: String, value: String)] = []) async throws -> Postmaster {
         let postmaster = try await Postmaster.start(launch(options), programs: programs)
         let outcome = await postmaster.waitUntilReady(by: soon(60))
-        try #require(outcome == .ready, "\((try? FileReading.text(directory + "/log")) ?? "no log")")
+        try #require(outcome == .ready, "\((try? FileReading.text(FilePath(directory + "/log"))) ?? "no log")")
         return postmaster
     }
 
-    var control: ControlDataReader { ControlDataReader(dataDirectory: data, programs: programs) }
+    var control: ControlDataReader { ControlDataReader(dataDirectory: FilePath(data), programs: programs) }
 
     /// Stops whatever runs and removes the directory.
     func remove() async {
         if let postmaster = await Postmaster.attach(dataDirectory: data, programs: programs, by: soon()) {
             if await postmaster.stop(.immediate, by: soon(10)) != .stopped { _ = await postmaster.kill(by: soon(10)) }
         }
-        _ = await Postmaster.terminateLeftovers(dataDirectory: data, programs: programs, by: soon(10))
-        try? FileTree.remove(directory)
+        _ = await Postmaster.terminateLeftovers(dataDirectory: FilePath(data), programs: programs, by: soon(10))
+        try? FileTree.remove(FilePath(directory))
     }
 
     private static func settings(_ directory: String) throws -> PostgresSettings {
         let port = Int(try #require(Machine.freePort()))
         var settings = PostgresSettings(
             listenAddresses: "127.0.0.1", port: port, connectAddress: Endpoint(host: "127.0.0.1", port: port),
-            dataDirectory: directory + "/data", passfile: directory + "/pgpass")
+            dataDirectory: FilePath(directory + "/data"), passfile: FilePath(directory + "/pgpass"))
         settings.superuser.username = "postgres"
         settings.replication.username = "postgres"
         settings.usesUnixSocket = true
@@ -160,7 +161,7 @@ private actor Template {
     private static func make() async throws -> String {
         let directory = try TestServer.makeDirectory()
         templateToRemove.withLock { $0 = directory }
-        atexit { templateToRemove.withLock { path in try? FileTree.remove(path) } }
+        atexit { templateToRemove.withLock { path in try? FileTree.remove(FilePath(path)) } }
         let result = try await installedPrograms.run(
             .initdb,
             ["-D", directory + "/data", "--no-sync", "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale=C"],
@@ -177,7 +178,8 @@ extension Postmaster {
     static func attach(
         dataDirectory: String, programs: PostgresPrograms, by deadline: Moment
     ) async -> Postmaster? {
-        let search = await find(dataDirectory: dataDirectory, programs: programs, by: deadline, time: SystemTime())
+        let search = await find(
+            dataDirectory: FilePath(dataDirectory), programs: programs, by: deadline, time: SystemTime())
         return if case .found(let postmaster) = search { postmaster } else { nil }
     }
 

@@ -3,6 +3,7 @@
 
 import Logging
 import PatroniConfiguration
+import SystemPackage
 import Testing
 
 @testable import PatroniPostgres

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -35,14 +36,14 @@ import Testing
         let reported = try await onReplica.running(by: soon())
         #expect(reported.standby?.received == nil)
         #expect(reported.position < committed)
-        let status = await UnreplayedWAL(dataDirectory: replica.data, time: time).adding(
+        let status = await UnreplayedWAL(dataDirectory: FilePath(replica.data), time: time).adding(
             to: .running(reported), by: soon())
         let position = try #require(status.running?.position)
         #expect(position >= committed)
 
         // The promotion replays exactly that WAL.
         _ = try await onReplica.query("SELECT pg_promote()", by: soon())
-        let history = try #require(HistoryFile.read(Timeline(2), in: replica.data + "/pg_wal")?.history)
+        let history = try #require(HistoryFile.read(Timeline(2), in: FilePath(replica.data + "/pg_wal"))?.history)
         #expect(history.rows.last?.switchpoint == position)
     }
 }

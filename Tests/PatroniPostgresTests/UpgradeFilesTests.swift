@@ -16,22 +16,22 @@ import Testing
     private func with(_ body: (FilePath, UpgradeLayout) async throws -> Void) async throws {
         var template = Array("/tmp/upgrade-XXXXXX".utf8CString)
         let root = FilePath(String(cString: try #require(mkdtemp(&template))))
-        defer { try? FileTree.remove(root.string) }
+        defer { try? FileTree.remove(root) }
         try write(["data/PG_VERSION": "15\n", "data.upgrade-data/PG_VERSION": "17\n"], in: root)
-        let layout = UpgradeLayout(dataDirectory: "\(root)/data/")
+        let layout = UpgradeLayout(dataDirectory: FilePath("\(root)/data/"))
         try layout.workspace.create()
         try await body(root, layout)
     }
 
     private func write(_ files: [String: String], in root: FilePath) throws {
         for (name, text) in files {
-            try FileTree.create(root.appending(name).removingLastComponent().string)
-            try AtomicFile.write(root.appending(name).string, text)
+            try FileTree.create(root.appending(name).removingLastComponent())
+            try AtomicFile.write(root.appending(name), text)
         }
     }
 
     private func text(_ root: FilePath, _ name: String) -> String? {
-        try? FileReading.text(root.appending(name).string)
+        try? FileReading.text(root.appending(name))
     }
 
     private func converted(_ root: FilePath, wal: FilePath? = nil) throws -> ConvertedDatabase {
@@ -45,7 +45,9 @@ import Testing
             #expect(layout.workspace.path == root.appending("data.upgrade"))
             #expect(layout.obstacles(version: 17) == [] && text(root, "data/PG_VERSION") == "15\n")
             try #require(symlink("missing/", "\(root)/link") == 0)
-            #expect(UpgradeLayout(dataDirectory: "\(root)/link/").staged == root.appending("missing.upgrade-data"))
+            #expect(
+                UpgradeLayout(dataDirectory: FilePath("\(root)/link/")).staged == root.appending("missing.upgrade-data")
+            )
         }
     }
 
@@ -58,7 +60,7 @@ import Testing
             }
             let found = layout.obstacles(version: 17)
             for name in ["space/PG_17_1", "data/inner", "data/base"] { #expect(found.contains { $0.contains(name) }) }
-            #expect(UpgradeLayout(dataDirectory: "\(root)/a$b").obstacles(version: 17).count == 1)
+            #expect(UpgradeLayout(dataDirectory: FilePath("\(root)/a$b")).obstacles(version: 17).count == 1)
         }
     }
 
@@ -76,9 +78,9 @@ import Testing
                 old: layout.data, new: layout.staged, logDirectories: [layout.data.appending("log")])
             for _ in 0..<2 { try files.copy() }
             #expect(
-                try FileReading.names(in: layout.staged.string)
+                try FileReading.names(in: layout.staged)
                     == ["PG_VERSION", "admins", "log", "patroni.crt", "pg_hba.conf", "tls"])
-            #expect(FileReading.link("\(layout.staged)/pg_hba.conf") == "../rules")
+            #expect(FileReading.link(FilePath("\(layout.staged)/pg_hba.conf")) == "../rules")
             #expect(
                 text(layout.staged, "pg_hba.conf") == "strict" && text(layout.staged, "tls/deep/server.key") == "key")
             #expect(text(layout.staged, "log/old.log") == nil && text(layout.staged, "PG_VERSION") == "17\n")
@@ -110,22 +112,24 @@ import Testing
             let (converted, retired) = (try converted(root, wal: wal), root.appending("data-old-15"))
             try converted.write(in: layout)
             #expect(ConvertedDatabase.read(in: layout) == converted)
-            if steps > 0 { try DurableFile.move(layout.data.string, to: retired.string) }
+            if steps > 0 { try DurableFile.move(layout.data, to: retired) }
             if steps > 1 { try SeparateWAL(layout).handOver(wal, retired: retired) }
-            if steps > 2 { try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.data.string) }
-            if steps > 3 { try DurableFile.move(layout.staged.string, to: layout.data.string) }
+            if steps > 2 { try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: layout.data) }
+            if steps > 3 { try DurableFile.move(layout.staged, to: layout.data) }
             #expect(try converted.exchange(in: layout, programs: "/usr/15/bin") == retired)
             #expect(text(root, "data/PG_VERSION") == "17\n" && text(retired, "PG_VERSION") == "15\n")
-            #expect(FileReading.link("\(root)/data/pg_wal") == wal.string)
-            #expect(try FileReading.names(in: wal.string) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
-            #expect(!FileReading.exists(layout.workspace.path.string))
-            #expect(ProgramsNote.read("\(root)/data") == ProgramsNote(configured: "/usr/15/bin", folder: "/usr/17/bin"))
+            #expect(FileReading.link(FilePath("\(root)/data/pg_wal")) == wal)
+            #expect(try FileReading.names(in: wal) == [new, "notes"] && text(retired, "pg_wal/\(old)") == "old")
+            #expect(!FileReading.exists(layout.workspace.path))
+            #expect(
+                ProgramsNote.read(FilePath("\(root)/data"))
+                    == ProgramsNote(configured: "/usr/15/bin", folder: "/usr/17/bin"))
         }
     }
 
     @Test func `an upgrade that an earlier release has converted is completed`() async throws {
         try await with { root, layout in
-            try FileTree.remove(layout.staged.string)
+            try FileTree.remove(layout.staged)
             let marker = #"{"identifier":"7000000000000000002","old_version":15,"bin_dir":"/usr/17/bin"}"#
             try write(["data/PG_VERSION": "17\n", "converted": marker], in: layout.workspace.path)
             _ = try #require(ConvertedDatabase.read(in: layout)).exchange(in: layout, programs: "/usr/15/bin")
@@ -137,12 +141,12 @@ import Testing
         try await with { root, layout in
             try write(["data/global/pg_control.old": "old"], in: root)
             try converted(root).write(in: layout)
-            try DurableFile.move(layout.data.string, to: "\(root)/aside")
+            try DurableFile.move(layout.data, to: FilePath("\(root)/aside"))
             await #expect(throws: (any Error).self) { try await layout.withdraw(time: SystemTime()) }
             #expect(text(layout.staged, "PG_VERSION") == "17\n")
-            try DurableFile.move("\(root)/aside", to: layout.data.string)
+            try DurableFile.move(FilePath("\(root)/aside"), to: layout.data)
             try await layout.withdraw(time: SystemTime())
-            #expect(try FileReading.names(in: root.string) == ["data"] && text(root, "data/global/pg_control") == "old")
+            #expect(try FileReading.names(in: root) == ["data"] && text(root, "data/global/pg_control") == "old")
         }
     }
 
@@ -162,9 +166,9 @@ import Testing
     @Test func `the configured bin_dir is overridden until somebody changes it`() async throws {
         try await with { root, layout in
             let data = layout.data.string
-            try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: data)
+            try ProgramsNote.write("/usr/17/bin", insteadOf: "/usr/15/bin", for: FilePath(data))
             // The second upgrade finds the first one's binaries in use.
-            try ProgramsNote.write("/usr/18/bin", insteadOf: "/usr/17/bin", for: data)
+            try ProgramsNote.write("/usr/18/bin", insteadOf: "/usr/17/bin", for: FilePath(data))
             func folder(_ configured: String) throws -> String? {
                 try write(["patroni.yml": "postgresql: {data_dir: '\(data)', bin_dir: '\(configured)'}\n"], in: root)
                 return try ConfigurationLoader(path: "\(root)/patroni.yml", environment: [:]).load()

@@ -11,7 +11,7 @@ import Testing
 @Suite struct UpgradeTextTests {
     @Test func `programs of another version are looked for where packages have them`() {
         func folders(_ folder: String) -> [String] {
-            PostgresPrograms(binDirectory: folder).likelyFolders(of: 17, insteadOf: 15)
+            PostgresPrograms(binDirectory: FilePath(folder)).likelyFolders(of: 17, insteadOf: 15).map(\.string)
         }
         #expect(folders("/usr/lib/postgresql/15/bin").first == "/usr/lib/postgresql/17/bin")
         #expect(folders("/usr/pgsql-15/bin").first == "/usr/pgsql-17/bin")

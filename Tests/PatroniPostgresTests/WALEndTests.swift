@@ -3,6 +3,7 @@
 import Glibc
 import PatroniClusterModel
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -86,7 +87,7 @@ import Testing
             keeper.patience = .zero
             let tail = await keeper.keep(fork, names: old.rewind.source(ServerAddress(new.endpoint)))
             #expect(tail.loss == nil)
-            let copy = try WALFolder(try #require(tail.folder), timelines: tail.timelines)
+            let copy = try WALFolder(FilePath(try #require(tail.folder)), timelines: tail.timelines)
             let reading = TailReading(wal: copy, fork: tail.fork, deadline: soon(), time: time)
             #expect(try reading.rows(from: try #require(tail.begin)).rows.transactions == 1)
         }

@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -40,9 +41,9 @@ import Testing
     }
 
     @Test func `every explicit setting is found, whatever the role overrides`() async throws {
-        try FileTree.create(root)
-        defer { try? FileTree.remove(root) }
-        if geteuid() == 0 { try OwnedFile.folder(root, of: "postgres", mode: 0o700) }
+        try FileTree.create(FilePath(root))
+        defer { try? FileTree.remove(FilePath(root)) }
+        if geteuid() == 0 { try OwnedFile.folder(FilePath(root), of: "postgres", mode: 0o700) }
         try await postgres.run([InstalledServer.folder + "/initdb", "-N", "-U", "postgres", "-D", root + "/data"])
         let file = """
             listen_addresses = ''
@@ -55,8 +56,8 @@ import Testing
             include '../extra.conf'
 
             """
-        try OwnedFile.write(root + "/data/postgresql.conf", file, for: .all)
-        try OwnedFile.write(root + "/extra.conf", "app.tenant = 'it''s'\napp.key_file = ''\n", for: .all)
+        try OwnedFile.write(FilePath(root + "/data/postgresql.conf"), file, for: .all)
+        try OwnedFile.write(FilePath(root + "/extra.conf"), "app.tenant = 'it''s'\napp.key_file = ''\n", for: .all)
         try await control("start", "-o", #"-c app.flag='a "b"' --max-connections=60"#)
         let result = await complaint {
             _ = try await psql(
@@ -115,15 +116,16 @@ import Testing
 
     @Test(.enabled(if: Machine.findProgram("pg_lsclusters") != nil))
     func `Debian no longer lists an adopted data directory, and keeps its other clusters`() async throws {
-        defer { try? FileTree.remove(root) }
+        defer { try? FileTree.remove(FilePath(root)) }
         let (data, version) = (root + "/srv/my data", "\(InstalledServer.version)")
         for (name, directory) in [("main", root + "/link/"), ("other", data + "2")] {
             let folder = "\(root)/etc/postgresql/\(version)/\(name)"
-            try FileTree.create(folder)
-            try OwnedFile.write(folder + "/paths.conf", "data_directory = '\(directory)'\n", for: .all)
-            try OwnedFile.write(folder + "/postgresql.conf", "include 'paths.conf'\napp.tenant = 'a'\n", for: .all)
+            try FileTree.create(FilePath(folder))
+            try OwnedFile.write(FilePath(folder + "/paths.conf"), "data_directory = '\(directory)'\n", for: .all)
+            try OwnedFile.write(
+                FilePath(folder + "/postgresql.conf"), "include 'paths.conf'\napp.tenant = 'a'\n", for: .all)
         }
-        for directory in [data, data + "2"] { try FileTree.create(directory) }
+        for directory in [data, data + "2"] { try FileTree.create(FilePath(directory)) }
         #expect(symlink(data, root + "/link") == 0)
         func listed() async throws -> [Substring] {
             try await Tools().run(["env", "PG_CLUSTER_CONF_ROOT=\(root)/etc/postgresql", "pg_lsclusters", "-h"])
@@ -131,10 +133,10 @@ import Testing
         }
         #expect(try await listed() == ["main", "other"])
 
-        let registry = DebianRegistry(host: Host(layout: Layout(root: root), say: { _ in }))
-        #expect(try await registry.unregister(data).map(\.customParameters) == [["app.tenant"]])
+        let registry = DebianRegistry(host: Host(layout: Layout(root: FilePath(root)), say: { _ in }))
+        #expect(try await registry.unregister(FilePath(data)).map(\.customParameters) == [["app.tenant"]])
         #expect(try await listed() == ["other"])
-        #expect(FileReading.exists("\(root)/etc/postgresql/\(version)/main/postgresql.conf.adopted"))
-        #expect(try await registry.unregister(data).isEmpty)
+        #expect(FileReading.exists(FilePath("\(root)/etc/postgresql/\(version)/main/postgresql.conf.adopted")))
+        #expect(try await registry.unregister(FilePath(data)).isEmpty)
     }
 }

@@ -2,6 +2,7 @@
 
 import PatroniHTTP
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -13,7 +14,8 @@ import Testing
     private func isAccepted(_ node: TestMachine) async throws -> Bool {
         let layout = node.layout
         return try await node.host.tools.succeeds([
-            "openssl", "verify", "-CAfile", layout.authority, layout.memberIdentity, layout.etcdIdentity,
+            "openssl", "verify", "-CAfile", layout.authority.string, layout.memberIdentity.string,
+            layout.etcdIdentity.string,
         ])
     }
 
@@ -50,7 +52,8 @@ import Testing
             openssl ca -config conf -batch -notext -md sha256 -in request -cert "$2" -keyfile "$3" -startdate 20900101000000Z -enddate 20910101000000Z
             """#
         let future = try await node.host.tools.run([
-            "sh", "-c", script, layout.root, layout.etcdIdentity, layout.authority, layout.authorityKey,
+            "sh", "-c", script, layout.root.string, layout.etcdIdentity.string, layout.authority.string,
+            layout.authorityKey.string,
         ])
         try OwnedFile.write(layout.etcdIdentity, future, for: .owner)
         #expect(try await !isAccepted(node))

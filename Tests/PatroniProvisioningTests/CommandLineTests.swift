@@ -4,6 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniProvisioning
@@ -12,12 +13,14 @@ import Testing
 @Suite("The machines' commands") struct CommandLineTests {
     @Test func `a configuration may be called like a command`() throws {
         let folder = "\(FileManager.default.temporaryDirectory.path)/commands-\(UUID())"
-        defer { try? FileTree.remove(folder) }
-        try FileTree.create(folder + "/join")
-        for file in ["init", "join/patroni.yml"] { try AtomicFile.write("\(folder)/\(file)", "scope: shop\n") }
-        try AtomicFile.write(folder + "/token", "patroni join 10.0.0.1 --token K1\n")
+        defer { try? FileTree.remove(FilePath(folder)) }
+        try FileTree.create(FilePath(folder + "/join"))
+        for file in ["init", "join/patroni.yml"] {
+            try AtomicFile.write(FilePath("\(folder)/\(file)"), "scope: shop\n")
+        }
+        try AtomicFile.write(FilePath(folder + "/token"), "patroni join 10.0.0.1 --token K1\n")
         func isCommand(_ line: String) -> Bool {
-            MachineProgram(line.split(separator: " ").map(String.init), in: folder) != nil
+            MachineProgram(line.split(separator: " ").map(String.init), in: FilePath(folder)) != nil
         }
         for line in [
             "init", "join", "init --validate-config -i", "leave --generate-sample-config", "./init", "a.yml", "",
@@ -75,7 +78,7 @@ import Testing
     }
 
     @Test func `a repeated command goes on with the plan, and another one is refused`() async throws {
-        let layout = Layout(root: "\(FileManager.default.temporaryDirectory.path)/record-\(UUID())")
+        let layout = Layout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/record-\(UUID())"))
         defer { try? FileTree.remove(layout.root) }
         var plan = SetupPlan()
         plan.settings = ["postgresql": ["data_dir": "/srv/shop", "connect_address": "10.0.0.1:5432"]]

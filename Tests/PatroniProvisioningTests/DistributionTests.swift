@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniProvisioning
@@ -16,11 +17,11 @@ import Testing
         var template = Array("/tmp/patroni-distribution.XXXXXX".utf8CString)
         let root = try #require(
             template.withUnsafeMutableBufferPointer { $0.baseAddress.flatMap(mkdtemp).map { String(cString: $0) } })
-        defer { try? FileTree.remove(root) }
-        try FileTree.create(root + "/usr/bin")
-        for program in programs { try AtomicFile.write("\(root)/usr/bin/\(program)", "") }
-        let distribution = Distribution(root: root)
-        #expect(distribution.postgresHome == home)
+        defer { try? FileTree.remove(FilePath(root)) }
+        try FileTree.create(FilePath(root + "/usr/bin"))
+        for program in programs { try AtomicFile.write(FilePath("\(root)/usr/bin/\(program)"), "") }
+        let distribution = Distribution(root: FilePath(root))
+        #expect(distribution.postgresHome.string == home)
         #expect(distribution.hint(toInstall: .postgres(version: 17)).contains(command))
     }
 

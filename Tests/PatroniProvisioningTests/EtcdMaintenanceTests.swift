@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniProvisioning
@@ -103,7 +104,7 @@ import Testing
 
         let example = projectRoot + "/examples/prometheus"
         try await Tools().run(["promtool", "test", "rules", example + "/rules-test.yml"])
-        let names = try OwnedFile.read(example + "/rules.yml").matches(
+        let names = try OwnedFile.read(FilePath(example + "/rules.yml")).matches(
             of: #/patroni_(?:etcd|certificate|maintenance)_\w+/#)
         #expect(!names.isEmpty)
         for name in names { #expect(text.contains("\n\(name.output){")) }

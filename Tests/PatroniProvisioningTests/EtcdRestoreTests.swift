@@ -3,6 +3,7 @@
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -46,7 +47,7 @@ import Testing
     }
 
     private func plan(_ file: String, on node: TestMachine, attempt: Int = 1) async throws -> EtcdRestore {
-        try await EtcdRestore(SnapshotFile(host: node.host, path: file), on: node.record, attempt: attempt)
+        try await EtcdRestore(SnapshotFile(host: node.host, path: FilePath(file)), on: node.record, attempt: attempt)
     }
 
     @Test func `the old and the restored cluster never both have quorum`() async throws {
@@ -62,11 +63,16 @@ import Testing
         try await put("marker", "later", on: pg1)
         #expect(await marker(on: pg3) == "later")
 
-        let damaged = pg1.layout.root + "/damaged.db"
-        try await pg1.host.tools.run(["sh", "-c", #"head -c 16384 "$0" > "$1""#, file, damaged])
-        let refusal = await complaint { try await plan(damaged, on: pg1).rehearse(in: pg1.layout.root, force: true) }
+        let damaged = pg1.layout.root.appending("damaged.db")
+        try await pg1.host.tools.run(["sh", "-c", #"head -c 16384 "$0" > "$1""#, file.string, damaged.string])
+        let refusal = await complaint {
+            try await plan(damaged.string, on: pg1).rehearse(in: pg1.layout.root, force: true)
+        }
         #expect(refusal.contains("snapshot"), "\(refusal)")
-        let plans = [try await plan(file, on: pg1), try await plan(file, on: pg2), try await plan(file, on: pg3)]
+        let plans = [
+            try await plan(file.string, on: pg1), try await plan(file.string, on: pg2),
+            try await plan(file.string, on: pg3),
+        ]
         #expect(
             try await plans[0].snapshot.rehearse(scope: "shop", in: pg1.layout.state)
                 == .init(systemIdentifier: "7000000000000000001", members: ["pg1"], witnessAddresses: ["127.0.0.3"]))
@@ -76,7 +82,7 @@ import Testing
         func restore(_ index: Int) async throws {
             nodes[index].stopEtcd()
             let kept = try #require(try await plans[index].replaceData())
-            #expect(FileReading.exists(kept + "/snap/db"))
+            #expect(FileReading.exists(kept.appending("snap/db")))
             try EtcdStartCheckCommand.check(nodes[index].layout, installed: nil)
             try nodes[index].startEtcd()
         }
@@ -93,8 +99,8 @@ import Testing
         #expect(try !plans[2].isComplete())
         try await restore(2)
         #expect(await marker(on: pg3) == "snapshot")
-        #expect(try await plan(file, on: pg3).isComplete())
-        #expect(try await !plan(file, on: pg3, attempt: 2).isComplete())
+        #expect(try await plan(file.string, on: pg3).isComplete())
+        #expect(try await !plan(file.string, on: pg3, attempt: 2).isComplete())
 
         // A member that has lost its restored data must not return under the same ID.
         pg3.stopEtcd()

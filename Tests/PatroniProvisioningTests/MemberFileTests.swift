@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
+import SystemPackage
 import Testing
 
 @testable import PatroniProvisioning
@@ -12,7 +13,7 @@ import Testing
         data: String = "/srv/shop", scope: String = "shop", address: String = "10.0.0.1", store: JSONObject? = nil
     ) -> JSONObject {
         MemberSettings(layout: Layout(), name: "pg1", address: address).first(
-            scope: scope, .init(dataDirectory: data, programs: "/usr/lib/postgresql/15/bin", port: 5432),
+            scope: scope, .init(dataDirectory: FilePath(data), programs: "/usr/lib/postgresql/15/bin", port: 5432),
             .init(superuser: "0123", replication: "1e10", restAPI: "00"), store: store, locale: "C.UTF-8")
     }
 
@@ -72,6 +73,6 @@ import Testing
         #expect(tree["bootstrap"]?["dcs"]?["postgresql"]?["parameters"] == ["work_mem": "9MB", "wal_log_hints": "on"])
         #expect(tree["postgresql"]?["parameters"]?["ssl_cert_file"] == "/etc/ssl/own.pem")
         #expect(tree["postgresql"]?["pg_hba"]?.array?.last == "local all all peer")
-        #expect(joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(Layout().memberIdentity))
+        #expect(joining(tree)["postgresql"]?["parameters"]?["ssl_cert_file"] == .string(Layout().memberIdentity.string))
     }
 }

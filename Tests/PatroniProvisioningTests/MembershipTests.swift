@@ -7,6 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -189,7 +190,7 @@ import Testing
             scope: "shop", .init(dataDirectory: "/srv/shop", programs: "", port: 5433),
             .init(superuser: "secret-1", replication: "b", restAPI: "c"), store: nil, locale: "C")
         let text = InitCommand.connectionHelp(settings, layout)
-        #expect(text.contains("host=fd00::1 port=5433 user=postgres") && text.contains(layout.authority))
+        #expect(text.contains("host=fd00::1 port=5433 user=postgres") && text.contains(layout.authority.string))
         #expect(!text.contains("secret-1"))
     }
 }

@@ -1,13 +1,14 @@
 // The systemd units of the maintenance and join services, and what purging the package reports.
 
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniProvisioning
 
 @Suite("Units and package scripts") struct PackagingTests {
     private func lines(_ unit: String) throws -> [Substring] {
-        try OwnedFile.read("\(projectRoot)/deploy/systemd/\(unit)").split(separator: "\n")
+        try OwnedFile.read(FilePath("\(projectRoot)/deploy/systemd/\(unit)")).split(separator: "\n")
     }
 
     @Test(arguments: [Services.care, Services.door]) func `the root services are sandboxed`(_ unit: String) throws {
@@ -27,7 +28,8 @@ import Testing
         let node = try await TestMachine(1)
         let layout = node.layout
         try node.record.write(layout)
-        try OwnedFile.write(layout.memberFile + ".left", "postgresql:\n  data_dir: /srv/shop\n", for: .owner)
+        try OwnedFile.write(
+            layout.memberFile.appendingSuffix(".left"), "postgresql:\n  data_dir: /srv/shop\n", for: .owner)
         func run(_ action: String) async throws -> String {
             try await Tools().run([
                 "env", "DPKG_ROOT=\(layout.root)", "sh", projectRoot + "/deploy/debian/postrm", action,
@@ -35,8 +37,13 @@ import Testing
         }
         #expect(try await run("upgrade").isEmpty)
         let output = try await run("purge")
-        for path in [layout.authorityKey, layout.certificates, layout.etcdConfiguration, layout.memberFile + ".left"] {
-            #expect(output.contains("  \(path.dropFirst(layout.root.count)): ") && FileReading.exists(path), "\(path)")
+        for path in [
+            layout.authorityKey, layout.certificates, layout.etcdConfiguration,
+            layout.memberFile.appendingSuffix(".left"),
+        ] {
+            #expect(
+                output.contains("  \(path.string.dropFirst(layout.root.string.count)): ") && FileReading.exists(path),
+                "\(path)")
         }
         #expect(output.contains("/srv/shop") && output.contains("patroni remove"))
         try FileTree.empty(layout.root)

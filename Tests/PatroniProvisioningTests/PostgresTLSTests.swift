@@ -4,6 +4,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -22,14 +23,15 @@ import Testing
     @Test func `superusers need TLS, and replication and rewind verify the server`() async throws {
         let (node, stranger) = (try await TestMachine(1), try await TestMachine(1))
         let (root, bin, port) = (node.layout.root, InstalledServer.folder, "\(node.layout.ports.restAPI)")
-        let (data, tools) = (root + "/server/data", node.host.tools)
+        let (data, tools) = (root.appending("server/data").string, node.host.tools)
         let postgres = Machine.isSuperuser ? tools.running(as: "postgres") : tools
         let tree = settings(node.layout)
-        try FileTree.create(root + "/server")
-        try AtomicFile.write(root + "/server/hba", (tree["postgresql"]?["pg_hba"]).words.joined(separator: "\n"))
-        try AtomicFile.write(root + "/server/identity", try OwnedFile.read(node.layout.memberIdentity))
-        chmod(root, 0o755)
-        if Machine.isSuperuser { try await tools.run(["chown", "-R", "postgres", root + "/server"]) }
+        try FileTree.create(root.appending("server"))
+        try AtomicFile.write(
+            root.appending("server/hba"), (tree["postgresql"]?["pg_hba"]).words.joined(separator: "\n"))
+        try AtomicFile.write(root.appending("server/identity"), try OwnedFile.read(node.layout.memberIdentity))
+        chmod(root.string, 0o755)
+        if Machine.isSuperuser { try await tools.run(["chown", "-R", "postgres", root.appending("server").string]) }
         try await postgres.run([bin + "/initdb", "-N", "-U", "postgres", "-D", data])
         try await postgres.run(
             [bin + "/postgres", "--single", "-D", data, "-c", "password_encryption=scram-sha-256", "postgres"],
@@ -38,7 +40,9 @@ import Testing
         let options =
             "-p \(port) -h 127.0.0.1 -k '' -c hba_file=\(root)/server/hba -c ssl=on"
             + " -c ssl_cert_file=../identity -c ssl_key_file=../identity"
-        try await postgres.run([bin + "/pg_ctl", "start", "-D", data, "-l", root + "/server/log", "-o", options])
+        try await postgres.run([
+            bin + "/pg_ctl", "start", "-D", data, "-l", root.appending("server/log").string, "-o", options,
+        ])
 
         func failure(_ tree: JSONObject, _ user: String, _ extra: String = "") async -> String {
             let login = (tree["postgresql"]?["authentication"]?[user]).texts

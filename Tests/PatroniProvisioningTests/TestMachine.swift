@@ -5,6 +5,7 @@ import Glibc
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import Testing
 
 @testable import PatroniProvisioning
@@ -23,7 +24,7 @@ final class TestMachine: Sendable {
         time: any TimeSource = SystemTime()
     ) async throws {
         let user = try #require(SystemUser.current).name
-        var layout = Layout(root: "\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())")
+        var layout = Layout(root: FilePath("\(FileManager.default.temporaryDirectory.path)/machine-\(UUID())"))
         (layout.postgres, layout.etcd) = (user, user)
         var free: Set<Int> = []
         while free.count < 4 {
@@ -78,7 +79,7 @@ final class TestMachine: Sendable {
             let parts = line.split(separator: "=", maxSplits: 1).map(String.init)
             variables[parts[0]] = changes[parts[0]] ?? parts[1]
         }
-        let log = open(layout.root + "/etcd.log", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        let log = open(layout.root.appending("etcd.log").string, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         defer { close(log) }
         let program = try #require(Machine.findProgram("etcd"), "make install-dependencies")
         let process = try DetachedProcess.start(program, [], environment: variables, output: log, errorOutput: log)
@@ -100,7 +101,7 @@ struct ShiftedTime: TimeSource {
     func sleep(until deadline: Moment) async { await SystemTime().sleep(until: deadline) }
 }
 
-let projectRoot = DurableFile.directory(of: DurableFile.directory(of: DurableFile.directory(of: #filePath)))
+let projectRoot = FilePath(#filePath).parent.parent.parent.string
 
 /// The text of the failure that `body` ends with; empty when it succeeds.
 func complaint(_ body: () async throws -> Void) async -> String {

@@ -4,21 +4,22 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 import TestSupport
 import Testing
 
 @testable import PatroniSimulation
 
 @Suite("Scenarios", .fewAtATime) struct ScenarioTests {
-    private static let folder = DurableFile.directory(of: #filePath) + "/Scenarios"
+    private static let folder = FilePath(#filePath).parent.appending("Scenarios").string
 
-    static let files = ((try? FileReading.names(in: folder)) ?? []).filter { $0.hasSuffix(".txt") }.sorted()
+    static let files = ((try? FileReading.names(in: FilePath(folder))) ?? []).filter { $0.hasSuffix(".txt") }.sorted()
 
     @Test func `twenty questions are answered`() { #expect(Self.files.count >= 20) }
 
     @Test(arguments: files) func told(file: String) async throws {
         let path = Self.folder + "/" + file
-        let text = try FileReading.text(path)
+        let text = try FileReading.text(FilePath(path))
         let scenario = try Scenario(text)
         let told = await withCheckedContinuation { continuation in
             let code = OwnThread.start(name: "scenario", stackBytes: 16 << 20) {
@@ -26,7 +27,7 @@ import Testing
             }
             precondition(code == 0, "no thread for a scenario")
         }
-        if getenv("UPDATE_SCENARIOS") != nil { return try AtomicFile.write(path, told, mode: 0o644) }
+        if getenv("UPDATE_SCENARIOS") != nil { return try AtomicFile.write(FilePath(path), told, mode: 0o644) }
         #expect(told == text, "\(scenario.question): the answer has changed; read it, then UPDATE_SCENARIOS=1")
     }
 }

@@ -4,12 +4,13 @@ import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 extension EtcdReport {
     /// Nil where `patroni init` or `join` has set up no etcd.
     package static func read(scope: String, by member: MemberName, time: any TimeSource) async -> EtcdReport? {
         let json = await offPool { () -> JSON? in
-            guard let bytes = try? FileReading.bytes(path(scope: scope)) else { return .none }
+            guard let bytes = try? FileReading.bytes(FilePath(path(scope: scope))) else { return .none }
             return try? JSON.parse(bytes)
         }
         return EtcdReport(json)?.passedOn(by: member, at: time.wallTime)
@@ -19,7 +20,7 @@ extension EtcdReport {
     static func readMetrics(scope: String) async -> [UInt8] {
         let path = metricsPath(scope: scope)
         // The path is on tmpfs, so this check does not block, and it saves most agents a thread switch.
-        guard FileReading.exists(path) else { return [] }
-        return await offPool { (try? FileReading.bytes(path)) ?? [] }
+        guard FileReading.exists(FilePath(path)) else { return [] }
+        return await offPool { (try? FileReading.bytes(FilePath(path))) ?? [] }
     }
 }

@@ -4,6 +4,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct ConfigurationDraft {
     static let gap = "#FIXME"
@@ -14,7 +15,7 @@ struct ConfigurationDraft {
 
     /// For a new cluster on this machine. `address`: where other machines reach it; nil: the file names its host name, and it
     /// listens everywhere. `version`: PostgreSQL's major one, nil when it isn't installed yet (CFG-308).
-    init(host: String = Machine.hostName, address: String?, version: Int? = nil, programs: String = "") {
+    init(host: String = Machine.hostName, address: String?, version: Int? = nil, programs: FilePath = "") {
         let (own, listen) = (address ?? host, address ?? "0.0.0.0")
         let version = version ?? .max
         let method = version < 10 ? "md5" : "scram-sha-256"
@@ -38,7 +39,7 @@ struct ConfigurationDraft {
             ],
             "postgresql": [
                 "listen": .string("\(listen):5432"), "connect_address": .string("\(own):5432"),
-                "data_dir": .string(Self.gap), "bin_dir": .string(programs), "authentication": .object(users),
+                "data_dir": .string(Self.gap), "bin_dir": .string(programs.string), "authentication": .object(users),
                 "pg_hba": [
                     "local all all peer", .string("host all all all \(method)"),
                     .string("host replication replicator all \(method)"),
@@ -75,14 +76,12 @@ struct ConfigurationDraft {
     }
 
     /// Without a path the file goes to standard output. It may hold passwords, so only its owner can read it.
-    func write(to path: String?) throws(FileError) {
+    func write(to path: FilePath?) throws(FileError) {
         guard let path else { return Output.write(text, to: STDOUT_FILENO) }
-        if let slash = path.lastIndex(of: "/"), slash != path.startIndex {
-            var folder = ""
-            for part in path[..<slash].split(separator: "/", omittingEmptySubsequences: false) {
-                folder += folder.isEmpty && !part.isEmpty ? String(part) : "/\(part)"
-                if !FileReading.exists(folder), mkdir(folder, 0o755) != 0 { throw FileError("make", folder, .last) }
-            }
+        var folder = FilePath(root: path.root)
+        for part in path.components.dropLast() {
+            folder.append(part)
+            if !FileReading.exists(folder), mkdir(folder.string, 0o755) != 0 { throw FileError("make", folder, .last) }
         }
         try AtomicFile.write(path, text, mode: 0o600)
     }

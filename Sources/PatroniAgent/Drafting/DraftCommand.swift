@@ -5,6 +5,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 struct DraftCommand {
     enum Source {
@@ -16,12 +17,12 @@ struct DraftCommand {
     /// The settings from `PATRONI_*` variables.
     let environment: JSONObject
 
-    func run(from source: Source, to path: String?) async throws {
+    func run(from source: Source, to path: FilePath?) async throws {
         let address = await Self.address()
         var draft: ConfigurationDraft
         switch source {
         case .nothing:
-            let folder = environment["postgresql"]?["bin_dir"]?.string
+            let folder = environment["postgresql"]?["bin_dir"]?.string.map { FilePath($0) }
             let programs = await offPool { folder ?? ServerPrograms.installedFolder() ?? "" }
             let version = await PostgresPrograms(binDirectory: programs).majorVersion(
                 by: SystemTime().now + .seconds(10))

@@ -4,6 +4,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 extension ConfigurationDraft {
     /// These settings hold for one member: they name files and programs of its machine.
@@ -23,7 +24,8 @@ extension ConfigurationDraft {
         _ server: ServerFacts, _ login: ConnectionString, _ variables: [String: String], address: String?
     ) throws(DraftFailure) {
         let facts = server.facts
-        guard let data = facts["data"], let programs = ServerPrograms.folder(ofServerIn: data) else {
+        guard let data = facts["data"].map({ FilePath($0) }), let programs = ServerPrograms.folder(ofServerIn: data)
+        else {
             throw DraftFailure(
                 "its process can't be found by \(facts["data"] ?? "its data directory")/postmaster.pid: run this on the"
                     + " server's machine, as the user that PostgreSQL runs as")
@@ -31,7 +33,8 @@ extension ConfigurationDraft {
         let port = facts["port"] ?? "5432"
         let listen = facts["listen"].flatMap { $0.isEmpty ? nil : $0 } ?? address ?? "0.0.0.0"
         var postgres: JSONObject = [
-            "data_dir": .string(data), "bin_dir": .string(programs), "listen": .string("\(listen):\(port)"),
+            "data_dir": .string(data.string), "bin_dir": .string(programs.string),
+            "listen": .string("\(listen):\(port)"),
             "connect_address": .string("\(address ?? Machine.hostName):\(port)"),
             "authentication": [
                 "superuser": .object(Self.superuser(login, variables, server)),
@@ -40,11 +43,11 @@ extension ConfigurationDraft {
             ],
         ]
         // Debian keeps the files that people edit in a folder of their own.
-        let folder = facts["config"].map(DurableFile.directory(of:)) ?? data
-        if folder != data { postgres["config_dir"] = .string(folder) }
-        let access = try Self.lines(of: facts["hba"])
+        let folder = facts["config"].map { FilePath($0).parent } ?? data
+        if folder != data { postgres["config_dir"] = .string(folder.string) }
+        let access = try Self.lines(of: facts["hba"].map { FilePath($0) })
         postgres["pg_hba"] = access.isEmpty ? .null : .array(access.map(JSON.string))
-        let names = try Self.lines(of: facts["ident"])
+        let names = try Self.lines(of: facts["ident"].map { FilePath($0) })
         postgres["pg_ident"] = names.isEmpty ? .null : .array(names.map(JSON.string))
         tree.apply(patch: ["postgresql": .object(postgres)])
         if let scope = Self.scope(facts["cluster"] ?? "") { tree["scope"] = .string(scope) }
@@ -118,7 +121,7 @@ extension ConfigurationDraft {
     }
 
     /// Without comments.
-    private static func lines(of path: String?) throws(DraftFailure) -> [String] {
+    private static func lines(of path: FilePath?) throws(DraftFailure) -> [String] {
         guard let path, !path.isEmpty else { return [] }
         let text: String
         do throws(FileError) { text = try FileReading.text(path) } catch {

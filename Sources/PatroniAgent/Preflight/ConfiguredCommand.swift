@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 /// A command line in the configuration. Only its first word is checked, and nothing is run.
 struct ConfiguredCommand: Sendable {
@@ -101,7 +102,8 @@ struct ConfiguredCommand: Sendable {
         guard let name = CommandWords(text)?.executable else { return "the command is empty or has an unmatched quote" }
         guard let path = Self.executableFile(name) else {
             if !name.contains("/") { return "could not find \"\(name)\" in PATH" }
-            return FileReading.exists(name) ? "\"\(name)\" is not an executable file" : "\"\(name)\" does not exist"
+            return FileReading.exists(FilePath(name))
+                ? "\"\(name)\" is not an executable file" : "\"\(name)\" does not exist"
         }
         guard let interpreter = Self.interpreters(of: path).first(where: { Self.executableFile($0) == nil }) else {
             return nil
@@ -109,12 +111,12 @@ struct ConfiguredCommand: Sendable {
         return "could not find interpreter \(JSON.string(interpreter).text()) of \"\(path)\""
     }
 
-    private static func executableFile(_ name: String) -> String? {
+    private static func executableFile(_ name: String) -> FilePath? {
         Machine.findProgram(name).flatMap { (try? FileReading.kind($0)) == .file ? $0 : nil }
     }
 
     /// The program in a script's `#!` line and, if that is `env`, the program that `env` runs.
-    private static func interpreters(of path: String) -> [String] {
+    private static func interpreters(of path: FilePath) -> [String] {
         guard let head = try? FileReading.part(of: path, from: 0, count: 256), head.starts(with: "#!".utf8) else {
             return []
         }
@@ -122,7 +124,7 @@ struct ConfiguredCommand: Sendable {
         let words = line.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }.map {
             String(decoding: $0, as: UTF8.self)
         }
-        let isIndirect = words.count == 2 && DurableFile.name(of: words[0]) == "env" && !words[1].hasPrefix("-")
+        let isIndirect = words.count == 2 && FilePath(words[0]).fileName == "env" && !words[1].hasPrefix("-")
         return Array(words.prefix(isIndirect ? 2 : 1))
     }
 }

@@ -6,6 +6,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 extension Preflight {
     /// Every start of PostgreSQL reads the control data. Nil when there is no data directory yet.
@@ -14,7 +15,7 @@ extension Preflight {
         switch await controlDataReader.inspect(by: time.now + .seconds(5)) {
         case .empty: return nil
         case .inaccessible(let reason):
-            let file = postgres.dataDirectory + "/global/pg_control"
+            let file = postgres.dataDirectory.appending("global/pg_control")
             // An inaccessible data directory is reported by the check "data directory".
             guard await offPool({ FileReading.exists(file) }) else { return nil }
             return Finding(
@@ -48,7 +49,7 @@ extension Preflight {
             return Finding(
                 "config_dir", .bad, "\(folder) can't be written to", remedy: "chown it to uid \(Machine.userID)")
         }
-        return .good("config_dir", folder)
+        return .good("config_dir", folder.string)
     }
 
     /// Blocking.

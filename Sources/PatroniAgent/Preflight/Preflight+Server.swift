@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 extension Preflight {
     // MARK: user and programs
@@ -17,14 +18,14 @@ extension Preflight {
                 remedy: "start patroni as the user that owns the data directory")
         }
         if let found = SystemUser.current { return .good("user", "\(found.name) (uid \(user))") }
-        let isNeeded = !FileReading.exists(postgres.dataDirectory + "/PG_VERSION")
+        let isNeeded = !FileReading.exists(postgres.dataDirectory.appending("PG_VERSION"))
         return Finding(
             "user", isNeeded ? .bad : .doubtful, "uid \(user) has no name", remedy: BootstrapError.namelessUser)
     }
 
     func programFinding(_ version: Int?) -> Finding {
         let missing = PostgresProgram.allCases.map(programs.path).filter { Machine.findProgram($0) == nil }
-        let place = postgres.binDirectory.isEmpty ? "PATH" : postgres.binDirectory
+        let place = postgres.binDirectory.isEmpty ? "PATH" : postgres.binDirectory.string
         if !missing.isEmpty {
             return Finding(
                 "programs", .bad, "not found: \(missing.joined(separator: ", "))",
@@ -62,7 +63,7 @@ extension Preflight {
     }
 
     /// The agent creates a missing data directory if it may write to the parent.
-    private func absentDirectoryFinding(_ path: String) -> Finding {
+    private func absentDirectoryFinding(_ path: FilePath) -> Finding {
         let parent = Self.nearestExisting(path)
         if Machine.mayWrite(parent) { return .good("data directory", "\(path) will be made") }
         return Finding(
@@ -72,11 +73,11 @@ extension Preflight {
     }
 
     /// The path itself if it exists, else its closest ancestor that does.
-    static func nearestExisting(_ path: String) -> String {
-        FileReading.exists(path) || path == "/" || path == "." ? path : nearestExisting(DurableFile.directory(of: path))
+    static func nearestExisting(_ path: FilePath) -> FilePath {
+        FileReading.exists(path) || path == "/" || path == "." ? path : nearestExisting(path.parent)
     }
 
-    static func accessFinding(_ path: String, _ found: FileOwnership, user: UInt32) -> Finding {
+    static func accessFinding(_ path: FilePath, _ found: FileOwnership, user: UInt32) -> Finding {
         let mode = FileOwnership.text(mode: found.mode)
         guard found.user == user else {
             let obstacle = DataDirectoryObstacle.notOurs(path: path, owner: found.user, us: user)
@@ -99,7 +100,7 @@ extension Preflight {
     }
 
     /// Blocking.
-    private func spaceFinding(_ path: String) -> Finding {
+    private func spaceFinding(_ path: FilePath) -> Finding {
         do throws(FileError) {
             return Self.spaceFinding(try FileSystemSpace.at(Self.nearestExisting(path)))
         } catch { return Finding("free space", .doubtful, error.description) }
@@ -127,14 +128,14 @@ extension Preflight {
 
     /// Where files are written besides the data directory. Blocking.
     var placeFindings: [Finding] {
-        var places = [("postgresql.pgpass", DurableFile.directory(of: postgres.passfile))]
+        var places = [("postgresql.pgpass", postgres.passfile.parent)]
         if let folder = local.log.options.directory { places.append(("log.dir", folder)) }
         if local.flightRecord.isEnabled {
-            places.append(("flight_record.path", DurableFile.directory(of: local.flightRecord.path)))
+            places.append(("flight_record.path", local.flightRecord.path.parent))
         }
         let sockets = Parameters.text(postgres.parameters["unix_socket_directories"] ?? "/var/run/postgresql") ?? ""
         for folder in sockets.split(separator: ",") {
-            places.append(("unix_socket_directories", String(folder.drop { $0 == " " })))
+            places.append(("unix_socket_directories", FilePath(String(folder.drop { $0 == " " }))))
         }
         let refused = places.filter { !$0.1.isEmpty && !Machine.mayWrite(Self.nearestExisting($0.1)) }
         if refused.isEmpty { return [.good("places", "all that is written to can be written to")] }

@@ -10,6 +10,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 extension Preflight {
     /// Enough reads for a slow one to stand out, few enough not to burden the store.
@@ -60,7 +61,7 @@ extension Preflight {
         return await offPool { [current] in
             ConfiguredCommand.findings(
                 current.local, standby: current.cluster.standbyCluster,
-                isBootstrapped: isInitialized || FileReading.exists(postgres.dataDirectory + "/PG_VERSION"))
+                isBootstrapped: isInitialized || FileReading.exists(postgres.dataDirectory.appending("PG_VERSION")))
         }
     }
 

@@ -3,12 +3,13 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 extension AgentInstance {
     /// The host name is part of the origin because containers share the boot ID of their host.
-    init(dataDirectory: String, at start: WallTime) {
+    init(dataDirectory: FilePath, at start: WallTime) {
         let path = FileReading.placeOf(dataDirectory)
-        let origin = [RealHost.boot ?? "", Machine.hostName, path].joined(separator: "\n")
+        let origin = [RealHost.boot ?? "", Machine.hostName, path.string].joined(separator: "\n")
         // FNV-1a: the hash must be the same in every process, which `Hasher` is not.
         let hash = origin.utf8.reduce(UInt64(0xCBF2_9CE4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x0100_0000_01B3 }
         self.init(id: String(Machine.randomNumber, radix: 16), origin: String(hash, radix: 16), since: start)

@@ -5,6 +5,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// `patroni [options] [configfile]` (CFG-001, CFG-289 to CFG-297).
 package struct PatroniCommand: AsyncParsableCommand {
@@ -107,7 +108,7 @@ package struct PatroniCommand: AsyncParsableCommand {
         do {
             let environment = try ConfigurationLoader.taking(path: nil).load(allowsNothing: true).values
             try await DraftCommand(environment: environment).run(
-                from: generateConfig ? .server(dsn) : .nothing, to: configfile)
+                from: generateConfig ? .server(dsn) : .nothing, to: configfile.map { FilePath($0) })
         } catch {
             Output.complain("patroni: \(error)")
             throw ExitCode(1)

@@ -5,9 +5,10 @@ import PatroniHA
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 extension RealHost {
-    private static func leaseFile(_ directory: String) -> String { "\(directory)/patroni.lease" }
+    private static func leaseFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.lease") }
 
     private static let knownBoot = Mutex<String?>(nil)
 
@@ -20,7 +21,7 @@ extension RealHost {
     }
 
     func keep(
-        _ note: LeaseNote?, in directory: String, by deadline: Moment, time: any TimeSource
+        _ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource
     ) async -> Bool {
         let path = Self.leaseFile(directory)
         let isKept = await offPool(by: deadline, time: time) { () -> Bool in
@@ -37,7 +38,7 @@ extension RealHost {
         return isKept ?? false
     }
 
-    func keptLease(of member: MemberName, in directory: String) async -> LeaseNote? {
+    func keptLease(of member: MemberName, in directory: FilePath) async -> LeaseNote? {
         let found = await offPool(by: SystemTime().now + .seconds(1)) { () -> LeaseNote? in
             guard let boot = Self.boot, let text = try? FileReading.text(Self.leaseFile(directory)) else { return nil }
             return LeaseNote(text, of: member, boot: boot)

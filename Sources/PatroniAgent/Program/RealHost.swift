@@ -11,6 +11,7 @@ import PatroniMembers
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 /// The real files; a simulator has its own host.
 struct RealHost: AgentHost {
@@ -31,7 +32,7 @@ struct RealHost: AgentHost {
     }
 
     /// A dead disk must not hold up the turn.
-    private func write(_ path: String, _ text: String, by deadline: Moment, time: any TimeSource) async -> String? {
+    private func write(_ path: FilePath, _ text: String, by deadline: Moment, time: any TimeSource) async -> String? {
         let result = await offPool(by: deadline, time: time) { () -> String? in
             do throws(FileError) { try AtomicFile.write(path, text, mode: GroupAccess.fileMode(for: path)) } catch {
                 return "\(error)"
@@ -45,22 +46,22 @@ struct RealHost: AgentHost {
         await write(copy.path, copy.text, by: deadline, time: time)
     }
 
-    private static func sealFile(_ directory: String) -> String { "\(directory)/patroni.seal" }
+    private static func sealFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.seal") }
 
     func keep(
-        _ seal: Seal, of member: MemberName, in directory: String, by deadline: Moment, time: any TimeSource
+        _ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource
     ) async -> String? {
         await write(Self.sealFile(directory), seal.text(of: member), by: deadline, time: time)
     }
 
-    func keptSeal(of member: MemberName, in directory: String) async -> Seal? {
+    func keptSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
         let text = await offPool(by: SystemTime().now + .seconds(1)) { try? FileReading.text(Self.sealFile(directory)) }
         return (text ?? nil).flatMap { Seal($0, of: member) }
     }
 
-    private static func othersFile(_ directory: String) -> String { "\(directory)/patroni.others" }
+    private static func othersFile(_ directory: FilePath) -> FilePath { directory.appending("patroni.others") }
 
-    func noteOthers(in directory: String, by deadline: Moment, time: any TimeSource) async -> String? {
+    func noteOthers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
         await write(
             Self.othersFile(directory),
             "This server's cluster has had other members, who may come back and take over.\n",
@@ -68,7 +69,7 @@ struct RealHost: AgentHost {
     }
 
     /// When the disk doesn't answer, other members are assumed.
-    func hasHadOthers(in directory: String) async -> Bool {
+    func hasHadOthers(in directory: FilePath) async -> Bool {
         await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.othersFile(directory)) } ?? true
     }
 

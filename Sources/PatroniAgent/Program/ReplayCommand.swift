@@ -6,6 +6,7 @@ import PatroniDiagnostics
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Exit status 0: all decisions are the same; 1: one is not; 2: something can't be read.
 struct ReplayCommand: ParsableCommand {
@@ -26,7 +27,7 @@ struct ReplayCommand: ParsableCommand {
     func run() throws {
         let bytes: [UInt8]
         do throws(FileError) {
-            bytes = try FileReading.bytes(file, limit: 1 << 30)
+            bytes = try FileReading.bytes(FilePath(file), limit: 1 << 30)
         } catch {
             Output.complain("patroni replay: \(error)")
             throw ExitCode(2)

@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 /// Changes nothing: it connects to ports, looks at files and runs `postgres --version`.
 struct ConfigurationCheck: Sendable {
@@ -35,13 +36,15 @@ struct ConfigurationCheck: Sendable {
             return Self.failed(name.isEmpty ? "is an empty string" : Self.missing(name, in: folder))
         case .hasPrograms(let names, let folder):
             if !folder.isEmpty {
-                guard let kind = try? FileReading.kind(folder) else { return ["Directory '\(folder)' does not exist."] }
+                guard let kind = try? FileReading.kind(FilePath(folder)) else {
+                    return ["Directory '\(folder)' does not exist."]
+                }
                 if kind != .directory { return ["'\(folder)' is not a directory."] }
             }
             return names.compactMap { Self.missing($0, in: folder) }
         case .holdsData(let directory, let folder, let postgres):
-            let programs = PostgresPrograms(binDirectory: folder, programNames: ["postgres": postgres])
-            return Self.failed(await Self.complaint(aboutData: directory, programs))
+            let programs = PostgresPrograms(binDirectory: FilePath(folder), programNames: ["postgres": postgres])
+            return Self.failed(await Self.complaint(aboutData: FilePath(directory), programs))
         }
     }
 
@@ -74,14 +77,14 @@ struct ConfigurationCheck: Sendable {
     }
 
     private static func missing(_ program: String, in folder: String) -> String? {
-        if !program.isEmpty, Machine.findProgram(folder.isEmpty ? program : "\(folder)/\(program)") != nil {
+        if !program.isEmpty, Machine.findProgram(FilePath(folder).appending(program).string) != nil {
             return nil
         }
         return "does not contain '\(program)' in '\(folder.isEmpty ? "$PATH" : folder)'"
     }
 
     /// A missing directory is fine; an existing one has to be a data directory of the programs' version (CFG-302).
-    private static func complaint(aboutData directory: String, _ programs: PostgresPrograms) async -> String? {
+    private static func complaint(aboutData directory: FilePath, _ programs: PostgresPrograms) async -> String? {
         if directory.isEmpty { return "is an empty string" }
         let files: [String]
         do throws(FileError) {

@@ -16,14 +16,16 @@ extension PostgresSettings {
         guard let listen = reader.address("postgresql.listen"), let data = reader.text("postgresql.data_dir") else {
             throw ConfigurationError("postgresql.listen and postgresql.data_dir are required")
         }
+        // All other code can append to these paths, compare them and derive the names of siblings from them.
+        func normalized(_ path: String) -> FilePath { place?.absolute(path) ?? FilePath(path).normalized }
         self.init(
             listenAddresses: listen.host.isEmpty ? "*" : listen.host, port: listen.port,
             connectAddress: reader.address("postgresql.connect_address") ?? Self.reachable(listen),
-            dataDirectory: data, passfile: reader.text("postgresql.pgpass") ?? "~/pgpass")
+            dataDirectory: normalized(data), passfile: normalized(reader.text("postgresql.pgpass") ?? "~/pgpass"))
         proxyAddress = reader.address("postgresql.proxy_address")
-        configDirectory = reader.nonEmpty("postgresql.config_dir") ?? data
+        configDirectory = normalized(reader.nonEmpty("postgresql.config_dir") ?? data)
         configBaseName = reader.nonEmpty("postgresql.config_base_name") ?? configBaseName
-        binDirectory = reader.text("postgresql.bin_dir") ?? ""
+        binDirectory = reader.nonEmpty("postgresql.bin_dir").map(normalized) ?? ""
         database = reader.nonEmpty("postgresql.database") ?? database
         for program in Schema.programs {
             if let name = reader.tree.value("postgresql.bin_name.\(program)")?.string { programNames[program] = name }
@@ -36,23 +38,13 @@ extension PostgresSettings {
         readParameters(local: localSection, dynamic: dynamicSection)
         let known = Set(Schema.postgres.compactMap { $0.keys.dropFirst().first }).subtracting(["basebackup"])
         for (name, value) in merged.pairs where !known.contains(name) && !value.isScalar { methods[name] = value }
-        normalizePaths(at: place)
-    }
-
-    /// All other code can append to these paths, compare them and derive the names of siblings from them.
-    private mutating func normalizePaths(at place: ProcessPlace?) {
-        func normalized(_ path: String) -> String { place?.absolute(path) ?? FilePath(path).normalized.string }
-        dataDirectory = normalized(dataDirectory)
-        configDirectory = normalized(configDirectory)
-        passfile = normalized(passfile)
-        if !binDirectory.isEmpty { binDirectory = normalized(binDirectory) }
-        lostWAL.directory = lostWAL.directory.map(normalized)
+        lostWAL.directory = reader.nonEmpty("postgresql.lost_wal.directory").map(normalized)
     }
 
     private mutating func readBehaviour(_ reader: TreeReader) {
         hba = reader.lines("postgresql.pg_hba")
         ident = reader.lines("postgresql.pg_ident")
-        customConfigurationFile = reader.nonEmpty("postgresql.custom_conf")
+        customConfigurationFile = reader.path("postgresql.custom_conf")
         recoveryConfiguration = reader.table("postgresql.recovery_conf")
         usesUnixSocket = reader.flag("postgresql.use_unix_socket")
         usesUnixSocketForReplication = reader.flag("postgresql.use_unix_socket_repl")
@@ -64,7 +56,6 @@ extension PostgresSettings {
         if !methods.isEmpty { replicaMethods = methods }
         prePromote = reader.nonEmpty("postgresql.pre_promote")
         beforeStop = reader.nonEmpty("postgresql.before_stop")
-        lostWAL.directory = reader.nonEmpty("postgresql.lost_wal.directory")
         lostWAL.size = reader.whole("postgresql.lost_wal.size") ?? lostWAL.size
         lostWAL.days = reader.whole("postgresql.lost_wal.days") ?? lostWAL.days
     }

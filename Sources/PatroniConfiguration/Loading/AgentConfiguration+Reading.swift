@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 extension AgentConfiguration {
     /// Checks the whole `tree`, then reads it; `dynamic` is the store's `config` key, of which the `postgresql` section
@@ -101,7 +102,7 @@ extension RestAPISettings {
             "restapi.certfile", key: "restapi.keyfile", password: "restapi.keyfile_password")
         if let identity {
             var tls = ServerTLSSettings(identity: identity)
-            tls.clientAuthorities = reader.nonEmpty("restapi.cafile")
+            tls.clientAuthorities = reader.path("restapi.cafile")
             tls.ciphers = reader.nonEmpty("restapi.ciphers")
             if let word = reader.text("restapi.verify_client")?.lowercased() {
                 tls.verifyClient = ServerTLSSettings.ClientVerification(rawValue: word) ?? .none
@@ -124,7 +125,7 @@ extension ControlSettings {
         self.init()
         self.isInsecure = isInsecure
         credentials = reader.credentials("ctl.authentication") ?? reader.credentials("restapi.authentication")
-        tls.authorities = reader.nonEmpty("ctl.cacert") ?? reader.nonEmpty("restapi.cafile")
+        tls.authorities = reader.path("ctl.cacert") ?? reader.path("restapi.cafile")
         tls.identity = reader.identity("ctl.certfile", key: "ctl.keyfile", password: "ctl.keyfile_password")
         tls.verifiesServer = !isInsecure || tls.identity != nil
         tls.verifiesHostname = !isInsecure
@@ -152,10 +153,10 @@ extension BootstrapSettings {
 }
 
 extension FlightRecordSettings {
-    init(_ reader: TreeReader, log: LogSettings, dataDirectory: String) {
-        let inLogFolder = log.options.directory.map { $0 + "/patroni" + Self.suffix }
-        let usual = inLogFolder ?? DurableFile.sibling(of: dataDirectory, suffix: Self.suffix)
-        self.init(path: reader.nonEmpty("flight_record.path") ?? usual)
+    init(_ reader: TreeReader, log: LogSettings, dataDirectory: FilePath) {
+        let inLogFolder = log.options.directory.map { $0.appending("patroni" + Self.suffix) }
+        let usual = inLogFolder ?? dataDirectory.appendingSuffix(Self.suffix)
+        self.init(path: reader.path("flight_record.path") ?? usual)
         isEnabled = reader.flag("flight_record.enabled")
         size = reader.whole("flight_record.size") ?? size
     }
@@ -171,7 +172,7 @@ extension LogSettings {
             options.fields?.constants = reader.table("log.static_fields")
         }
         options.dateFormat = reader.nonEmpty("log.dateformat")
-        options.directory = reader.nonEmpty("log.dir")
+        options.directory = reader.path("log.dir")
         options.fileSize = reader.whole("log.file_size") ?? options.fileSize
         options.fileCount = reader.whole("log.file_num") ?? options.fileCount
         options.maximumQueueSize = reader.whole("log.max_queue_size") ?? options.maximumQueueSize

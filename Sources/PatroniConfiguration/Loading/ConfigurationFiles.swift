@@ -8,7 +8,7 @@ package enum ConfigurationFiles {
     /// The largest file that is read, in bytes.
     private static let largest = 16 << 20
 
-    package static func contents(of path: String) throws(ConfigurationError) -> [UInt8] {
+    package static func contents(of path: FilePath) throws(ConfigurationError) -> [UInt8] {
         do throws(FileError) { return try FileReading.bytes(path, limit: largest) } catch {
             throw ConfigurationError(error)
         }
@@ -21,10 +21,10 @@ package enum ConfigurationFiles {
     }
 
     /// The paths of the YAML files in a folder, sorted.
-    static func yamlFiles(in folder: String) throws(ConfigurationError) -> [String] {
+    static func yamlFiles(in folder: FilePath) throws(ConfigurationError) -> [FilePath] {
         do throws(FileError) {
             let names = try FileReading.names(in: folder).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
-            return names.map { "\(folder)/\($0)" }.filter { (try? FileReading.kind($0)) == .file }
+            return names.map { folder.appending($0) }.filter { (try? FileReading.kind($0)) == .file }
         } catch { throw ConfigurationError(error) }
     }
 }
@@ -42,10 +42,10 @@ extension ConfigurationError {
 /// an absolute path means the same to all of them.
 package struct ProcessPlace: Sendable, Equatable {
     /// The folder that `~/` stands for.
-    package var home: String
-    package var workingDirectory: String
+    package var home: FilePath
+    package var workingDirectory: FilePath
 
-    package init(home: String, workingDirectory: String) {
+    package init(home: FilePath, workingDirectory: FilePath) {
         self.home = home
         self.workingDirectory = workingDirectory
     }
@@ -56,15 +56,15 @@ package struct ProcessPlace: Sendable, Equatable {
     }
 
     /// The absolute, normalized form of `path`.
-    func absolute(_ path: String) -> String {
-        var base = FilePath(path.hasPrefix("~/") ? home : workingDirectory)
+    func absolute(_ path: String) -> FilePath {
+        var base = path.hasPrefix("~/") ? home : workingDirectory
         var rest = FilePath(path.hasPrefix("~/") ? "." + path.dropFirst() : path).normalized
         // The working directory's path has no symbolic links, so a leading `..` is its parent.
         while rest.isRelative, !path.hasPrefix("~/"), rest.components.first?.kind == .parentDirectory {
             base.removeLastComponent()
             rest.components.removeFirst()
         }
-        return base.pushing(rest).normalized.string
+        return base.pushing(rest).normalized
     }
 }
 

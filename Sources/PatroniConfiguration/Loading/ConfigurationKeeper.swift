@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Holds both halves of the configuration and what they make together.
 package struct ConfigurationKeeper: Sendable {
@@ -35,7 +36,7 @@ package struct ConfigurationKeeper: Sendable {
     package init(
         loader: ConfigurationLoader, loaded: LocalConfiguration, at place: ProcessPlace,
         alone: EffectiveConfiguration? = nil,
-        findCopy: (String) -> JSONObject?
+        findCopy: (FilePath) -> JSONObject?
     ) throws(ConfigurationError) {
         self.loader = loader
         self.place = place
@@ -99,7 +100,7 @@ package struct ConfigurationKeeper: Sendable {
     }
 
     package struct Copy: Sendable, Equatable {
-        package var path: String
+        package var path: FilePath
         package var text: String
     }
 
@@ -107,7 +108,7 @@ package struct ConfigurationKeeper: Sendable {
     /// it is there already.
     package var copyToRemember: Copy? {
         if dynamicText == remembered { return nil }
-        return Copy(path: "\(local.postgres.dataDirectory)/\(Self.fileName)", text: dynamicText)
+        return Copy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
     }
 
     package mutating func remembered(_ copy: Copy) { (remembered, copyFailedAt) = (copy.text, nil) }
@@ -118,8 +119,8 @@ package struct ConfigurationKeeper: Sendable {
 
     private static let fileName = "patroni.dynamic.json"
 
-    private static func copy(in directory: String) -> JSONObject? {
-        guard let text = try? FileReading.text("\(directory)/\(fileName)"),
+    private static func copy(in directory: FilePath) -> JSONObject? {
+        guard let text = try? FileReading.text(directory.appending(fileName)),
             let object = (try? JSON.parse(text))?.object,
             !object.isEmpty
         else { return nil }

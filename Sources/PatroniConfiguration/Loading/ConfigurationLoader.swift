@@ -4,16 +4,17 @@ import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The local configuration as written: one tree, not yet checked.
 package struct LocalConfiguration: Sendable, Equatable {
     package var values: JSONObject
     /// The file or folder it was read from; nil: a reload has nothing to read (CFG-269).
-    package var path: String?
+    package var path: FilePath?
     /// For the agent's log, which is opened later.
     package var warnings: [String]
 
-    package init(values: JSONObject, path: String? = nil, warnings: [String] = []) {
+    package init(values: JSONObject, path: FilePath? = nil, warnings: [String] = []) {
         self.values = values
         self.path = path
         self.warnings = warnings
@@ -44,12 +45,12 @@ package struct ConfigurationLoader: Sendable {
     }
 
     private func loadAsWritten(allowsNothing: Bool) throws(ConfigurationError) -> LocalConfiguration {
-        if let path, let kind = try? FileReading.kind(path) {
+        if let path, let kind = try? FileReading.kind(FilePath(path)) {
             var values = try read(path, kind)
             let fromEnvironment = EnvironmentReader(environment, beside: values)
             values.apply(patch: fromEnvironment.tree)
             if values.isEmpty { throw ConfigurationError("\(path): Config is empty.") }
-            return LocalConfiguration(values: values, path: path, warnings: fromEnvironment.warnings)
+            return LocalConfiguration(values: values, path: FilePath(path), warnings: fromEnvironment.warnings)
         }
         if let text = environment["PATRONI_CONFIGURATION"], !text.isEmpty {
             let value = try parse(Array(text.utf8), "PATRONI_CONFIGURATION")
@@ -78,15 +79,15 @@ package struct ConfigurationLoader: Sendable {
 
     private func read(_ path: String, _ kind: FileKind) throws(ConfigurationError) -> JSONObject {
         var result = JSONObject()
-        let files: [String]
+        let files: [FilePath]
         switch kind {
-        case .file: files = [path]
-        case .directory: files = try ConfigurationFiles.yamlFiles(in: path)
+        case .file: files = [FilePath(path)]
+        case .directory: files = try ConfigurationFiles.yamlFiles(in: FilePath(path))
         case .link, .other:
             throw ConfigurationError("\(path): invalid config path, it is neither a file nor a directory")
         }
         for file in files {
-            guard let object = try parse(ConfigurationFiles.contents(of: file), file).object else {
+            guard let object = try parse(ConfigurationFiles.contents(of: file), file.string).object else {
                 throw ConfigurationError("\(file): invalid config file, it does not hold names with values")
             }
             result.apply(patch: object)

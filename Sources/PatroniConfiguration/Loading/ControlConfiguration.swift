@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 
 /// The configuration of `patronictl` (CFG-035). Only a store is required.
 package struct ControlConfiguration: Sendable, Equatable {

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 
 extension StoreSettings {
     /// Whether `tree` has a DCS section, valid or not.
@@ -34,7 +35,7 @@ extension StoreSettings {
         let reader = TreeReader(tree)
         switch kind {
         case "embedded":
-            guard let path = reader.nonEmpty("embedded.path") else {
+            guard let path = reader.path("embedded.path") else {
                 throw ConfigurationError(
                     "embedded.path is not defined: the file that the members on this machine share")
             }
@@ -100,7 +101,7 @@ extension Etcd3Settings {
         if endpoints.isEmpty, discovery == nil {
             throw ConfigurationError("\(section): no server is named, expected host, hosts, url, srv or proxy")
         }
-        tls.authorities = reader.nonEmpty("\(section).cacert")
+        tls.authorities = reader.path("\(section).cacert")
         tls.identity = reader.identity("\(section).cert", key: "\(section).key")
     }
 

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 
 /// Reads settings by path. The tree has been checked against the schema, so a value that can't be converted is a
 /// programming error and reads as missing.
@@ -30,11 +31,14 @@ struct TreeReader {
         text(path).flatMap { $0.isEmpty ? nil : $0 }
     }
 
+    /// Returns the file system path that a setting names, or nil if the setting is absent or empty.
+    func path(_ setting: String) -> FilePath? { nonEmpty(setting).map { FilePath($0) } }
+
     /// A certificate with its key; nil when none is named.
     func identity(_ certificate: String, key: String, password: String? = nil) -> TLSIdentity? {
-        nonEmpty(certificate).map { file in
+        path(certificate).map { file in
             TLSIdentity(
-                certificateFile: file, keyFile: nonEmpty(key), keyPassword: password.flatMap { nonEmpty($0) })
+                certificateFile: file, keyFile: path(key), keyPassword: password.flatMap { nonEmpty($0) })
         }
     }
 

@@ -1,10 +1,11 @@
 // The JSON Schema of patroni.yml for editors: names, values and a line of help, generated from the settings' schema.
 
 import PatroniSupport
+import SystemPackage
 
 package enum EditorSchema {
     /// The path where the package installs it.
-    package static let installedPath = "/usr/share/patroni-swift/patroni.schema.json"
+    package static let installedPath: FilePath = "/usr/share/patroni-swift/patroni.schema.json"
     /// The comment by which editors with yaml-language-server find the schema.
     package static let reference = "# yaml-language-server: $schema=\(installedPath)"
 

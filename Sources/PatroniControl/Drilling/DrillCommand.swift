@@ -6,6 +6,7 @@ import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case failover, switchover
@@ -66,7 +67,7 @@ struct DrillCommand: ControlCommand {
             target: target(live.cluster, login), session: session
         ).carryOut(live.cluster)
         session.show(result.lines, result.json, format)
-        if let report { try await keep(result, in: report) }
+        if let report { try await keep(result, in: FilePath(report)) }
         if !result.surprises.isEmpty { throw .answered(1) }
     }
 
@@ -97,9 +98,10 @@ struct DrillCommand: ControlCommand {
         return target.text
     }
 
-    private func keep(_ result: DrillReport, in path: String) async throws(ControlError) {
+    private func keep(_ result: DrillReport, in path: FilePath) async throws(ControlError) {
         let text =
-            path.hasSuffix(".json") ? JSON.object(result.json).text(.spaced) : result.lines.joined(separator: "\n")
+            path.fileName.hasSuffix(".json")
+            ? JSON.object(result.json).text(.spaced) : result.lines.joined(separator: "\n")
         do throws(FileError) {
             try await offPool { () throws(FileError) in try AtomicFile.write(path, text + "\n", mode: 0o644) }
         } catch {

@@ -4,8 +4,10 @@ import ArgumentParser
 import Glibc
 import PatroniClusterModel
 import PatroniConfiguration
+import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 struct EditConfigCommand: ControlCommand {
     static let configuration = CommandConfiguration(commandName: "edit-config", abstract: "Edit cluster configuration")
@@ -146,7 +148,8 @@ struct EditConfigCommand: ControlCommand {
 
     static func read(_ path: String) throws(ControlError) -> [UInt8] {
         do throws(ConfigurationError) {
-            return try path == "-" ? ConfigurationFiles.standardInput() : ConfigurationFiles.contents(of: path)
+            return try path == "-"
+                ? ConfigurationFiles.standardInput() : ConfigurationFiles.contents(of: FilePath(path))
         } catch {
             throw .failed("\(error)")
         }
@@ -185,7 +188,7 @@ struct EditConfigCommand: ControlCommand {
     private func typed(_ before: String, _ scope: String) async throws(ControlError) -> String {
         let environment = ProcessEnvironment.readForOthers()
         let named = environment["EDITOR"].flatMap { $0.isEmpty ? nil : $0 }
-        let found = named ?? ["editor", "vi"].lazy.compactMap { OtherProgram.find($0, environment) }.first
+        let found = named ?? ["editor", "vi"].lazy.compactMap { OtherProgram.find($0, environment)?.string }.first
         guard let editor = found else {
             throw .failed("EDITOR environment variable is not set. editor or vi are not available")
         }
@@ -198,9 +201,9 @@ struct EditConfigCommand: ControlCommand {
         }
         let file = try ScratchFile(name: Self.fileName(scope), suffix: ".yaml", contents: before, environment)
         defer { file.remove() }
-        let code = try await OtherProgram.run(program, words.dropFirst() + [file.path], environment)
+        let code = try await OtherProgram.run(program, words.dropFirst() + [file.path.string], environment)
         if code != 0 { throw .failed("Editor exited with return code \(code)") }
-        return String(decoding: try Self.read(file.path), as: UTF8.self)
+        return String(decoding: try Self.read(file.path.string), as: UTF8.self)
     }
 
     /// Plain text into a file or pipe; coloured and through a pager on a screen.
@@ -217,7 +220,7 @@ struct EditConfigCommand: ControlCommand {
                     + " \"less\" or \"more\" in the host.")
         }
         let text = lines.map { Self.coloured($0) + "\n" }.joined()
-        _ = try await OtherProgram.run(pager, pager.hasSuffix("/less") ? ["-FRSX"] : [], environment, input: text)
+        _ = try await OtherProgram.run(pager, pager.fileName == "less" ? ["-FRSX"] : [], environment, input: text)
     }
 
     private static func coloured(_ line: String) -> String {

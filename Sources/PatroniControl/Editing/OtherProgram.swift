@@ -3,19 +3,20 @@
 import Glibc
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 
 enum OtherProgram {
     /// The path of a program, looked up in PATH; nil when there is none.
-    static func find(_ name: String, _ environment: [String: String]) -> String? {
+    static func find(_ name: String, _ environment: [String: String]) -> FilePath? {
         Machine.findProgram(name, searchPath: environment["PATH"] ?? "/usr/bin:/bin")
     }
 
     /// Runs a program to its end on this process's terminal; `input` replaces its standard input. Returns its exit
     /// code.
     static func run(
-        _ path: String, _ arguments: [String], _ environment: [String: String], input: String? = nil
+        _ path: FilePath, _ arguments: [String], _ environment: [String: String], input: String? = nil
     ) async throws(ControlError) -> Int32 {
-        do throws(Errno) {
+        do throws(PatroniPlatform.Errno) {
             return try await ProgramRun.runInForeground(path, arguments, environment: environment, input: input)
         } catch { throw .failed("\(path) can't be run: \(error)") }
     }
@@ -23,7 +24,7 @@ enum OtherProgram {
 
 /// A temporary file for the text in an editor.
 struct ScratchFile {
-    let path: String
+    let path: FilePath
 
     init(name: String, suffix: String, contents: String, _ environment: [String: String]) throws(ControlError) {
         let folder = environment["TMPDIR"] ?? "/tmp"
@@ -32,12 +33,12 @@ struct ScratchFile {
         guard descriptor >= 0 else {
             throw .failed("cannot create a temporary file in \(folder): \(String(cString: strerror(errno)))")
         }
-        path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        path = FilePath(platformString: template)
         let bytes = Array(contents.utf8)
         let count = write(descriptor, bytes, bytes.count)
         close(descriptor)
         guard count == bytes.count else { throw .failed("cannot write \(path)") }
     }
 
-    func remove() { unlink(path) }
+    func remove() { unlink(path.string) }
 }

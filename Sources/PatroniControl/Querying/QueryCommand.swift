@@ -7,6 +7,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 struct QueryCommand: ControlCommand {
     static let configuration = CommandConfiguration(
@@ -62,7 +63,7 @@ struct QueryCommand: ControlCommand {
         case (let file?, nil):
             do throws(FileError) {
                 return try await offPool { () throws(FileError) in
-                    try FileReading.text(file == "-" ? "/dev/stdin" : file)
+                    try FileReading.text(file == "-" ? "/dev/stdin" : FilePath(file))
                 }
             } catch {
                 throw .failed("\(error)")

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import Synchronization
+import SystemPackage
 
 /// Where commands print and ask. Standard input need not be a terminal.
 protocol Terminal: Sendable {

@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
+import SystemPackage
 
 struct UpgradeCommand: ControlCommand {
     static let configuration = CommandConfiguration(
@@ -47,7 +48,7 @@ struct UpgradeCommand: ControlCommand {
         if versionText != nil, !(10...999).contains(version ?? 0) {
             throw ValidationError("the version is a whole number such as 17")
         }
-        if binDir?.hasPrefix("/") == false { throw ValidationError("--bin-dir needs a whole path") }
+        if let binDir, FilePath(binDir).isRelative { throw ValidationError("--bin-dir needs a whole path") }
     }
 
     func execute(_ session: ControlSession) async throws(ControlError) {

@@ -7,6 +7,7 @@ import PatroniDCSCore
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 /// Keys and sessions in a file. All blocking work runs on this actor's own thread.
 actor EmbeddedBackend: KeyBackend {
@@ -17,7 +18,7 @@ actor EmbeddedBackend: KeyBackend {
     private nonisolated let executor = ThreadExecutor()
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
-    let path: String
+    let path: FilePath
     let cluster: ClusterPath
     let owner: String
     let isControl: Bool
@@ -33,7 +34,7 @@ actor EmbeddedBackend: KeyBackend {
     var nextExpiry: Moment?
     var watcher: Task<Void, Never>?
 
-    init(path: String, cluster: ClusterPath, owner: String, isControl: Bool, time: any TimeSource, logger: Logger) {
+    init(path: FilePath, cluster: ClusterPath, owner: String, isControl: Bool, time: any TimeSource, logger: Logger) {
         self.path = path
         self.cluster = cluster
         // Unique for each process, so that no session is taken for another process's.

@@ -5,11 +5,12 @@ import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// An open store file with its tables.
 struct EmbeddedFile {
     let connection: SQLiteConnection
-    private let path: String
+    private let path: FilePath
     private let identity: Identity
 
     /// Identifies the file that a path leads to.
@@ -17,16 +18,16 @@ struct EmbeddedFile {
         var device: UInt64
         var inode: UInt64
 
-        init?(_ path: String) {
+        init?(_ path: FilePath) {
             var info = stat()
-            guard stat(path, &info) == 0 else { return nil }
+            guard stat(path.string, &info) == 0 else { return nil }
             device = UInt64(info.st_dev)
             inode = UInt64(info.st_ino)
         }
     }
 
     /// Makes the file, readable by its owner only, if it is not there; `wait` bounds waiting for other processes.
-    init(path: String, wait: Duration) throws(StoreFailure) {
+    init(path: FilePath, wait: Duration) throws(StoreFailure) {
         if let problem = Self.create(path) {
             let kind: StoreFailure.Kind = problem == Errno(EACCES) || problem == Errno(EROFS) ? .denied : .unreachable
             throw StoreFailure(
@@ -50,12 +51,12 @@ struct EmbeddedFile {
     ///
     /// A file that exists is never opened here: Linux drops all locks of a process on a file when the process closes any of its
     /// descriptors. Another process would then take SQLite's WAL for abandoned and delete it, with this process still writing there.
-    private static func create(_ path: String) -> Errno? {
-        var descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+    private static func create(_ path: FilePath) -> PatroniPlatform.Errno? {
+        var descriptor = open(path.string, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         if descriptor < 0, Errno.last == Errno(EEXIST) {
-            if access(path, R_OK | W_OK) == 0 { return nil }
+            if access(path.string, R_OK | W_OK) == 0 { return nil }
             // A symbolic link to a file that is still to be made.
-            if Errno.last == Errno(ENOENT) { descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
+            if Errno.last == Errno(ENOENT) { descriptor = open(path.string, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         }
         guard descriptor >= 0 else { return Errno.last }
         Glibc.close(descriptor)

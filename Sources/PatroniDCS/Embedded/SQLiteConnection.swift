@@ -4,6 +4,7 @@ import CSQLite
 import Glibc
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 
 /// An error that SQLite reported.
 struct SQLiteError: Error, Sendable {
@@ -15,7 +16,7 @@ struct SQLiteError: Error, Sendable {
         [SQLITE_IOERR, SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_CANTOPEN, SQLITE_READONLY].contains(code)
     }
 
-    func failure(path: String) -> StoreFailure {
+    func failure(path: FilePath) -> StoreFailure {
         let (kind, advice): (StoreFailure.Kind, String) =
             switch code {
             case SQLITE_BUSY, SQLITE_LOCKED: (.unavailable, "another process holds its lock")
@@ -55,10 +56,10 @@ final class SQLiteConnection {
     private let handle: OpaquePointer
     private var statements: [String: OpaquePointer] = [:]
 
-    init(path: String) throws(SQLiteError) {
+    init(path: FilePath) throws(SQLiteError) {
         var opened: OpaquePointer?
         let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX
-        let code = sqlite3_open_v2(path, &opened, flags, nil)
+        let code = sqlite3_open_v2(path.string, &opened, flags, nil)
         guard let opened else { throw SQLiteError(code: SQLITE_NOMEM, message: "out of memory") }
         handle = opened
         if code != SQLITE_OK { throw SQLiteError(code: code & 0xFF, message: String(cString: sqlite3_errmsg(opened))) }

@@ -7,6 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 struct EtcdAnswer: Sendable {
     var json: JSON
@@ -34,7 +35,7 @@ actor EtcdGateway: EtcdClient {
     /// Counts changes of the servers' leader, as far as their answers show them, and rebuilt clusters.
     private(set) var term = 0
     /// Where this node's ``EtcdMembership`` is stored. Nil for clients that do not act as a member.
-    private let membershipFile: String?
+    private let membershipFile: FilePath?
     private var membership: EtcdMembership?
     /// A node can be removed only while it is unreachable. This is therefore reset whenever the agent might have been: when no
     /// server responds, and when it needs a new lease.
@@ -43,7 +44,7 @@ actor EtcdGateway: EtcdClient {
     /// `discovery`: for a name server that isn't the system's.
     init(
         settings: Etcd3Settings, seed: Int, time: any TimeSource, logger: Logger, discovery: EtcdDiscovery? = nil,
-        membershipFile: String? = nil
+        membershipFile: FilePath? = nil
     ) throws(HTTPFailure) {
         self.settings = settings
         self.time = time

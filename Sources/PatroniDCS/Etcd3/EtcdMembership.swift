@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// A node belongs to its cluster for as long as etcd lists this member. etcd never reuses a member ID, so a replacement with
 /// the same name and address is a different member.
@@ -16,10 +17,12 @@ package struct EtcdMembership: Sendable, Equatable {
         (self.clusterID, self.memberID, self.peerURL) = (clusterID, memberID, peerURL)
     }
 
-    package static func path(scope: String) -> String { "/var/lib/patroni/\(scope).membership.json" }
+    package static func path(scope: String) -> FilePath {
+        FilePath("/var/lib/patroni").appending("\(scope).membership.json")
+    }
 
     /// Nil on a node that has no etcd member of its own. Blocking.
-    package static func read(_ path: String) -> EtcdMembership? {
+    package static func read(_ path: FilePath) -> EtcdMembership? {
         guard let json = try? JSON.parse(try FileReading.bytes(path)), let clusterID = json["cluster_id"]?.string,
             let memberID = json["member_id"]?.string, let peerURL = json["peer_url"]?.string
         else { return nil }

@@ -5,20 +5,21 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 enum Kubeconfig {
     /// Where the files are: `KUBECONFIG` may name several, with colons between them.
-    static func paths(_ environment: [String: String]) -> [String] {
+    static func paths(_ environment: [String: String]) -> [FilePath] {
         let named = environment["KUBECONFIG"]?.split(separator: ":").map(String.init) ?? []
-        return named.isEmpty ? [(environment["HOME"] ?? "/root") + "/.kube/config"] : named
+        return (named.isEmpty ? [(environment["HOME"] ?? "/root") + "/.kube/config"] : named).map { FilePath($0) }
     }
 
     /// The access that `context` names; when no file has that context, the first current one.
     static func access(
-        _ files: [(path: String, bytes: [UInt8])], context wanted: String
+        _ files: [(path: FilePath, bytes: [UInt8])], context wanted: String
     ) throws(StoreFailure) -> KubernetesAccess {
         let tree = try merged(files)
-        let file = files.map(\.path).joined(separator: ":")
+        let file = files.map(\.path.string).joined(separator: ":")
         let names = [wanted, tree["current-context"]?.string].compactMap { $0 }
         guard let context = names.lazy.compactMap({ entry($0, "context", in: tree) }).first else {
             throw StoreFailure(
@@ -33,7 +34,7 @@ enum Kubeconfig {
         try readTLS(cluster, user, file, into: &access.tls)
         if let path = user["tokenFile"]?.string, !path.isEmpty {
             // The file counts more than a token beside it, because the file is renewed.
-            access.login = .tokenFile(path)
+            access.login = .tokenFile(FilePath(path))
         } else if let token = user["token"]?.string, !token.isEmpty {
             access.login = .token(token)
         } else if let name = user["username"]?.string, let password = user["password"]?.string {
@@ -47,14 +48,14 @@ enum Kubeconfig {
     }
 
     /// Merges files as kubectl does: of each cluster, user and context the first file that has it counts, as a whole.
-    private static func merged(_ files: [(path: String, bytes: [UInt8])]) throws(StoreFailure) -> JSON {
+    private static func merged(_ files: [(path: FilePath, bytes: [UInt8])]) throws(StoreFailure) -> JSON {
         var merged = JSONObject()
         for (path, bytes) in files {
             let tree: JSON
-            do throws(YAMLError) { tree = try YAML.parse(bytes, source: path) } catch {
+            do throws(YAMLError) { tree = try YAML.parse(bytes, source: path.string) } catch {
                 throw StoreFailure(.denied, "kubernetes: \(error)")
             }
-            let folder = DurableFile.directory(of: path)
+            let folder = path.parent
             for kind in ["cluster", "context", "user"] {
                 let known = merged["\(kind)s"]?.array ?? []
                 let names = Set(known.compactMap { $0["name"]?.string })
@@ -69,11 +70,11 @@ enum Kubeconfig {
     }
 
     /// Relative paths count from the directory of the file that names them.
-    private static func rooted(_ entry: JSON, _ kind: String, in folder: String) -> JSON {
+    private static func rooted(_ entry: JSON, _ kind: String, in folder: FilePath) -> JSON {
         guard var object = entry.object, var settings = object[kind]?.object else { return entry }
         for name in ["certificate-authority", "client-certificate", "client-key", "tokenFile"] {
-            if let path = settings[name]?.string, !path.isEmpty, !path.hasPrefix("/") {
-                settings[name] = .string("\(folder)/\(path)")
+            if let path = settings[name]?.string, !path.isEmpty, FilePath(path).isRelative {
+                settings[name] = .string(folder.appending(path).string)
             }
         }
         object[kind] = .object(settings)
@@ -113,12 +114,12 @@ enum Kubeconfig {
             return bytes
         }
         tls.authoritiesText = try data(cluster, "certificate-authority")
-        tls.authorities = cluster["certificate-authority"]?.string
+        tls.authorities = cluster["certificate-authority"]?.string.map { FilePath($0) }
         tls.verifiesServer = cluster["insecure-skip-tls-verify"]?.bool != true
         if let certificate = try data(user, "client-certificate"), let key = try data(user, "client-key") {
             tls.identityText = TLSIdentityText(certificate: certificate, key: key)
         } else if let certificate = user["client-certificate"]?.string, let key = user["client-key"]?.string {
-            tls.identity = TLSIdentity(certificateFile: certificate, keyFile: key)
+            tls.identity = TLSIdentity(certificateFile: FilePath(certificate), keyFile: FilePath(key))
         }
     }
 }

@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
+import SystemPackage
 
 /// How to log in.
 enum KubernetesLogin: Sendable, Hashable {
@@ -11,7 +12,7 @@ enum KubernetesLogin: Sendable, Hashable {
     case none
     case token(String)
     /// A file that is read again from time to time: a pod's token is replaced while the pod runs.
-    case tokenFile(String)
+    case tokenFile(FilePath)
     case password(username: String, password: String)
 }
 
@@ -40,17 +41,17 @@ struct KubernetesAccess: Sendable {
     /// The name in the API servers' certificates when they are reached by their own addresses.
     var certificateName = "kubernetes.default.svc"
 
-    static let directory = "/var/run/secrets/kubernetes.io/serviceaccount"
+    static let directory: FilePath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
     /// The namespace of the cluster's objects.
     func namespace(_ settings: KubernetesSettings) -> String { settings.namespace ?? namespace ?? "default" }
 
     /// From the pod's variables and files when they are there; else from the kubeconfig.
     static func find(
-        _ settings: KubernetesSettings, environment: [String: String], directory: String = directory
+        _ settings: KubernetesSettings, environment: [String: String], directory: FilePath = directory
     ) throws(StoreFailure) -> KubernetesAccess {
         if let pod = inPod(settings, environment, directory) { return pod }
-        var files: [(path: String, bytes: [UInt8])] = []
+        var files: [(path: FilePath, bytes: [UInt8])] = []
         var problem: FileError?
         for path in Kubeconfig.paths(environment) {
             do throws(FileError) { files.append((path, try FileReading.bytes(path))) } catch {
@@ -69,10 +70,10 @@ struct KubernetesAccess: Sendable {
     }
 
     private static func inPod(
-        _ settings: KubernetesSettings, _ environment: [String: String], _ directory: String
+        _ settings: KubernetesSettings, _ environment: [String: String], _ directory: FilePath
     ) -> KubernetesAccess? {
-        let authorities = settings.authorities ?? "\(directory)/ca.crt"
-        let tokenFile = "\(directory)/token"
+        let authorities = settings.authorities ?? directory.appending("ca.crt")
+        let tokenFile = directory.appending("token")
         guard let host = environment["KUBERNETES_SERVICE_HOST"], !host.isEmpty,
             let port = environment["KUBERNETES_SERVICE_PORT"], !port.isEmpty,
             let token = try? FileReading.text(tokenFile), !token.isEmpty,
@@ -81,7 +82,7 @@ struct KubernetesAccess: Sendable {
         var access = KubernetesAccess(server: KubernetesServer(url: KubernetesServer.url("https", host, port)))
         access.tls.authorities = authorities
         access.login = .tokenFile(tokenFile)
-        access.namespace = (try? FileReading.text("\(directory)/namespace")).flatMap { text in
+        access.namespace = (try? FileReading.text(directory.appending("namespace"))).flatMap { text in
             let name = text.prefix { $0 != "\n" && $0 != " " }
             return name.isEmpty ? nil : String(name)
         }

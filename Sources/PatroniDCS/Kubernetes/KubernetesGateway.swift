@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// A request to the API.
 struct KubernetesCall: Sendable {
@@ -143,7 +144,7 @@ actor KubernetesGateway: StoreGateway {
     }
 
     /// Reads the token's file, which is small and in memory; an unreadable one leaves the last token in force.
-    private func freshToken(_ path: String) -> String? {
+    private func freshToken(_ path: FilePath) -> String? {
         if let token, time.now - token.readAt < Self.tokenLifetime { return token.text }
         do throws(FileError) {
             let text = String(try FileReading.text(path).filter { !$0.isWhitespace })

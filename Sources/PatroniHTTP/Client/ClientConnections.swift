@@ -7,6 +7,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// Connection settings that do not change when certificates are renewed.
 struct ConnectionOptions: Sendable {

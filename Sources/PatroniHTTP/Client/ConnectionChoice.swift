@@ -1,10 +1,11 @@
 // How renewed certificates take over.
 
 import PatroniConfiguration
+import SystemPackage
 
 extension ClientTLSSettings {
     /// The files of certificates and keys.
-    var files: [String] { [authorities, identity?.certificateFile, identity?.keyFile].compactMap(\.self) }
+    var files: [FilePath] { [authorities, identity?.certificateFile, identity?.keyFile].compactMap(\.self) }
 }
 
 /// Connections that work, and perhaps newer ones that have yet to prove themselves: a renewed certificate that the server

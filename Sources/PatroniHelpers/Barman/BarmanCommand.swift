@@ -6,6 +6,7 @@ import Logging
 import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
+import SystemPackage
 
 /// The options in front of the command (TOOL-031).
 struct BarmanCommand: ParsableCommand {
@@ -47,7 +48,9 @@ struct BarmanCommand: ParsableCommand {
             return 1
         }
         var tls = ClientTLSSettings()
-        if let certFile, let keyFile { tls.identity = TLSIdentity(certificateFile: certFile, keyFile: keyFile) }
+        if let certFile, let keyFile {
+            tls.identity = TLSIdentity(certificateFile: FilePath(certFile), keyFile: FilePath(keyFile))
+        }
         let http: HTTPTransport
         do throws(HTTPFailure) { http = try HTTPTransport(tls: tls) } catch {
             logger.error("\(error)")
@@ -74,7 +77,7 @@ struct BarmanCommand: ParsableCommand {
     private func redirectMessages() throws(FileError) {
         guard let logFile else { return }
         let file = open(logFile, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
-        guard file >= 0 else { throw FileError("open log file", logFile, .last) }
+        guard file >= 0 else { throw FileError("open log file", FilePath(logFile), .last) }
         dup2(file, STDERR_FILENO)
         close(file)
     }

@@ -6,6 +6,7 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 struct WALERestore {
     /// The statuses that Patroni knows (TOOL-029, TOOL-080).
@@ -22,7 +23,7 @@ struct WALERestore {
     }
 
     func run() async -> Int32 {
-        guard FileReading.exists(options.envdir) else {
+        guard FileReading.exists(FilePath(options.envdir)) else {
             logger.error("there is no folder \(options.envdir) with WAL-E's variables")
             return Self.never
         }
@@ -110,7 +111,7 @@ struct WALERestore {
     /// Replaces a `pg_wal` link whose target doesn't exist: the backup may come from a machine with a separate WAL
     /// disk.
     private func mendWALFolder() throws(FileError) {
-        let path = options.datadir + "/pg_wal"
+        let path = FilePath(options.datadir).appending("pg_wal")
         if try FileReading.kind(path) != nil { return }
         if try FileReading.kind(path, followsLinks: false) == .link { try DurableFile.remove(path) }
         try FileTree.create(path)

@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 final class UpgradeActivator {
     private let cluster: ClusterCache
@@ -50,7 +51,7 @@ final class UpgradeActivator {
 
     /// Returns the directory with the binaries of the cluster's new version, or nil if the binaries in use are suitable. Throws
     /// if the required binaries are not installed.
-    func findUpgradedBinaries() async throws(JobFailure) -> String? {
+    func findUpgradedBinaries() async throws(JobFailure) -> FilePath? {
         guard let state = cluster.current, let plan = state.upgrade, plan.isOpen, state.identifier == plan.newIdentifier
         else { return nil }
         return try await upgrader.findBinaries(plan.question, by: now + .seconds(20))

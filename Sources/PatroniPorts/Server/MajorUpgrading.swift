@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniSupport
+import SystemPackage
 
 /// The steps of a major upgrade on one member. The old cluster stays usable until ``activateUpgradedCluster()``.
 package protocol MajorUpgrading: Sendable {
@@ -26,9 +27,9 @@ package protocol MajorUpgrading: Sendable {
     func analyze(by deadline: Moment) async throws(JobFailure)
 
     /// Returns the directory of the new version's binaries, or nil if the binaries in use are recent enough.
-    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String?
+    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> FilePath?
     /// Records that this member uses the binaries in `directory`. The caller must reload the configuration afterwards.
-    func useBinaries(in directory: String) async throws(JobFailure)
+    func useBinaries(in directory: FilePath) async throws(JobFailure)
     /// Takes a base backup of the upgraded leader into a directory next to the stopped old cluster.
     func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion

@@ -107,7 +107,7 @@ struct Bootstrap: Sendable {
         let superuser = server.settings.superuser
         if !superuser.username.isEmpty { arguments.append("--username=\(superuser.username)") }
         // The directory of the passfile is the only place where this process is sure to be allowed to write.
-        let passwordFile = superuser.password == nil ? nil : server.settings.passfile + ".initdb"
+        let passwordFile = superuser.password == nil ? nil : server.settings.passfile.appendingSuffix(".initdb")
         if let passwordFile, let password = superuser.password {
             let files = server.files
             do throws(FileError) {

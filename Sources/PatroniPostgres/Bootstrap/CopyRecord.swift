@@ -3,6 +3,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The file beside the data directory that says "a copy is under way", as long as one is.
 struct CopyRecord: Sendable, Hashable {
@@ -12,23 +13,25 @@ struct CopyRecord: Sendable, Hashable {
     private static let header =
         "# Patroni copies a database into the directory of this name. This file goes when that is done.\n"
 
-    static func path(_ data: String) -> String { DurableFile.sibling(of: data, suffix: ".copying") }
+    static func path(_ data: FilePath) -> FilePath { data.appendingSuffix(".copying") }
 
     /// Nil when no copy is under way, or when it could not be written down: a volume is often mounted at the data directory.
-    static func read(_ data: String) -> CopyRecord? {
+    static func read(_ data: FilePath) -> CopyRecord? {
         guard let text = try? FileReading.text(path(data)) else { return nil }
         return CopyRecord(
             folders: text.splitAtLineFeeds().compactMap { line in
                 let parts = line.split(separator: " ", maxSplits: 1)
                 guard parts.count == 2, let kind = OutsideFolder.Kind(rawValue: String(parts[0])) else { return nil }
-                return OutsideFolder(kind: kind, path: String(parts[1]))
+                return OutsideFolder(kind: kind, path: FilePath(String(parts[1])))
             })
     }
 
-    func write(_ data: String) throws(FileError) {
-        let lines = folders.filter { !$0.path.unicodeScalars.contains("\n") }.map { "\($0.kind.rawValue) \($0.path)\n" }
+    func write(_ data: FilePath) throws(FileError) {
+        let lines = folders.filter { !$0.path.string.unicodeScalars.contains("\n") }.map {
+            "\($0.kind.rawValue) \($0.path)\n"
+        }
         try AtomicFile.write(Self.path(data), Self.header + lines.joined())
     }
 
-    static func remove(_ data: String) throws(FileError) { try DurableFile.remove(path(data)) }
+    static func remove(_ data: FilePath) throws(FileError) { try DurableFile.remove(path(data)) }
 }

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The server runs with the script's port, parameters and access rules, so it is shut down and then started by the agent.
 struct LeftoverServer: Sendable {
@@ -10,7 +11,7 @@ struct LeftoverServer: Sendable {
     private let programs: PostgresPrograms
 
     /// Nil if no server is known to be running. If that is unclear, the next start refuses to run.
-    static func find(in dataDirectory: String, programs: PostgresPrograms) async -> LeftoverServer? {
+    static func find(in dataDirectory: FilePath, programs: PostgresPrograms) async -> LeftoverServer? {
         let search = await Postmaster.find(
             dataDirectory: dataDirectory, programs: programs, by: SystemTime().now + .seconds(10))
         guard case .found(let postmaster) = search else { return nil }

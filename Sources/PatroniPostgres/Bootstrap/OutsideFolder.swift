@@ -4,38 +4,39 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 
 package struct OutsideFolder: Sendable, Hashable {
     package enum Kind: String, Sendable, Hashable { case tablespace, wal }
 
     package var kind: Kind
-    package var path: String
+    package var path: FilePath
     /// The link in the data directory that leads there; nil: a copy broke before it had made the link.
-    package var link: String?
+    package var link: FilePath?
 
-    package init(kind: Kind, path: String, link: String? = nil) {
+    package init(kind: Kind, path: FilePath, link: FilePath? = nil) {
         self.kind = kind
-        self.path = path
-        self.link = link
+        self.path = FilePath(path.string)
+        self.link = link.map { FilePath($0.string) }
     }
 
     /// The outside folders of a data directory, by its links and by the record of a copy into it.
-    package static func all(of data: String) throws(FileError) -> [OutsideFolder] {
+    package static func all(of data: FilePath) throws(FileError) -> [OutsideFolder] {
         let linked = try linked(from: data)
         let known = Set(linked.map(\.path))
         return linked + (CopyRecord.read(data)?.folders.filter { !known.contains($0.path) } ?? [])
     }
 
-    private static func linked(from data: String) throws(FileError) -> [OutsideFolder] {
+    private static func linked(from data: FilePath) throws(FileError) -> [OutsideFolder] {
         guard try FileReading.kind(data) == .directory else { return [] }
-        var links: [(Kind, String)] = [(.wal, "\(data)/pg_wal")]
-        let spaces = "\(data)/pg_tblspc"
+        var links: [(Kind, FilePath)] = [(.wal, data.appending("pg_wal"))]
+        let spaces = data.appending("pg_tblspc")
         if try FileReading.kind(spaces) == .directory {
-            links += try FileReading.names(in: spaces).map { (.tablespace, "\(spaces)/\($0)") }
+            links += try FileReading.names(in: spaces).map { (.tablespace, spaces.appending($0)) }
         }
         return links.compactMap { kind, link in
             guard let target = FileReading.link(link) else { return nil }
-            let path = target.hasPrefix("/") ? target : "\(DurableFile.directory(of: link))/\(target)"
+            let path = link.parent.pushing(target)
             return OutsideFolder(kind: kind, path: path, link: link)
         }
     }
@@ -63,7 +64,7 @@ package struct OutsideFolder: Sendable, Hashable {
         if cluster.version == nil, kind == .tablespace, ours.count > 1 {
             return "\(path) holds files of several versions of PostgreSQL, and which ones go can't be told: they stay"
         }
-        for name in ours { try FileTree.remove("\(path)/\(name)") }
+        for name in ours { try FileTree.remove(path.appending(name)) }
         let left = names.filter { !ours.contains($0) && $0 != "lost+found" }
         guard let first = left.first else { return nil }
         let more = left.count > 1 ? " and \(left.count - 1) more" : ""
@@ -72,7 +73,7 @@ package struct OutsideFolder: Sendable, Hashable {
 
     /// Moves what is this cluster's into a folder beside it with the suffix `.failed`; an older one of that name goes.
     func putAside(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) {
-        let aside = path + ".failed"
+        let aside = path.appendingSuffix(".failed")
         if try FileReading.kind(path) == .directory {
             let names = try FileReading.names(in: path)
             let ours = names.filter { isOurs($0, version: cluster.version) }
@@ -82,37 +83,39 @@ package struct OutsideFolder: Sendable, Hashable {
                 try DurableFile.move(path, to: aside)
             } else {
                 try FileTree.create(aside)
-                for name in ours { try DurableFile.move("\(path)/\(name)", to: "\(aside)/\(name)") }
+                for name in ours { try DurableFile.move(path.appending(name), to: aside.appending(name)) }
             }
         }
         guard let link else { return }
         // The link follows its target, so that what was put aside is a whole cluster.
         try DurableFile.remove(link)
-        guard symlink(aside, link) == 0 else { throw FileError("link", link, Errno.last) }
+        guard symlink(aside.string, link.string) == 0 else { throw FileError("link", link, Errno.last) }
     }
 }
 
 /// A data directory as its files describe it.
 package struct ClusterOnDisk: Sendable, Hashable {
-    var data: String
+    var data: FilePath
     /// The major version; nil when the directory doesn't tell it.
     var version: Int?
 
-    package init(_ data: String, version: Int? = nil) {
+    package init(_ data: FilePath, version: Int? = nil) {
         self.data = data
         self.version = DataDirectoryVersion.read(data) ?? version
     }
 
     /// The other clusters on this machine, as far as they can be seen: those of running servers, and the neighbours of `data`.
-    package static func others(than data: String) -> [ClusterOnDisk] {
-        let parent = DurableFile.directory(of: FileReading.realPath(data) ?? data)
-        let neighbours = ((try? FileReading.names(in: parent)) ?? []).map { "\(parent)/\($0)" }
+    package static func others(than data: FilePath) -> [ClusterOnDisk] {
+        let parent = (FileReading.realPath(data) ?? data).parent
+        let neighbours = ((try? FileReading.names(in: parent)) ?? []).map { parent.appending($0) }
         // Every process of a server works in its data directory.
         let running = Set(ProcessTable.all().compactMap { ProcessTable.workingDirectory(of: $0.pid) })
         let ours = FileReading.realPath(data)
         let places = Set(neighbours.compactMap(FileReading.realPath)).union(running).subtracting(
             [ours].compactMap { $0 })
-        return places.sorted().filter { FileReading.exists("\($0)/PG_VERSION") }.map { ClusterOnDisk($0) }
+        return places.sorted { $0.string < $1.string }.filter { FileReading.exists($0.appending("PG_VERSION")) }.map {
+            ClusterOnDisk($0)
+        }
     }
 
     /// Tablespaces of other versions may lie side by side in one folder.

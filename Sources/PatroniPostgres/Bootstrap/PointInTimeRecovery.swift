@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 /// Replays a restored data directory to its recovery target and leaves it shut down on a new timeline.
 ///
@@ -38,8 +39,8 @@ struct PointInTimeRecovery: Sendable {
         options["logging_collector"] = "off"
         options["log_destination"] = "stderr"
         options["unix_socket_directories"] = wanted["unix_socket_directories"]
-        options["hba_file"] = wanted["hba_file"] ?? server.files.hostBasedAuthentication
-        options["ident_file"] = wanted["ident_file"] ?? server.files.identityMap
+        options["hba_file"] = wanted["hba_file"] ?? server.files.hostBasedAuthentication.string
+        options["ident_file"] = wanted["ident_file"] ?? server.files.identityMap.string
         let restored = ConfiguredValues(files: server.files, programs: programs)
         if await restored.value("restore_command", by: time.now + .seconds(60)) == "" {
             options["restore_command"] = ServerParameters.recoveryConfiguration(server)["restore_command"]

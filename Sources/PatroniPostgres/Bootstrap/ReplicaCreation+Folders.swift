@@ -5,16 +5,19 @@ import Logging
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 extension ReplicaCreation {
     /// Writes down that a copy begins, and which folders held nothing before. Returns what will stand in its way.
     func begin(from source: ServerAddress?, _ arguments: [String] = []) async -> [String] {
         var folders: [OutsideFolder] = []
         if let source {
-            folders = await tablespaces(of: source, arguments).map { OutsideFolder(kind: .tablespace, path: $0) }
+            folders = await tablespaces(of: source, arguments).map {
+                OutsideFolder(kind: .tablespace, path: FilePath($0))
+            }
         }
         for argument in arguments where argument.hasPrefix("--waldir=") {
-            folders.append(OutsideFolder(kind: .wal, path: String(argument.dropFirst("--waldir=".count))))
+            folders.append(OutsideFolder(kind: .wal, path: FilePath(String(argument.dropFirst("--waldir=".count)))))
         }
         let (data, all) = (server.files.data, folders)
         return await offPool { () -> [String] in
@@ -26,7 +29,7 @@ extension ReplicaCreation {
             let record = CopyRecord(folders: all.filter { !taken.contains($0) && !earlier.contains($0) } + earlier)
             do throws(FileError) {
                 // Made as pg_basebackup makes it. Under root the folder would not belong to the server's user.
-                if Machine.userID != 0 { try FileTree.create(DurableFile.directory(of: data), mode: 0o755) }
+                if Machine.userID != 0 { try FileTree.create(data.parent, mode: 0o755) }
                 try record.write(data)
             } catch {
                 logger.debug("the copy is not written down: \(error)")
@@ -51,7 +54,7 @@ extension ReplicaCreation {
         for user in [server.rewindUser, server.settings.replication] {
             let login = ConnectionString(to: source, as: user, database: server.settings.database)
             guard let rows = try? await SQLConnection.ask(login, query, by: deadline, time: time) else { continue }
-            return rows.compactMap { $0[0] }.filter { $0.hasPrefix("/") }.map { Self.place(of: $0, arguments) }
+            return rows.compactMap { $0[0] }.filter { FilePath($0).isAbsolute }.map { Self.place(of: $0, arguments) }
         }
         logger.debug("the source doesn't tell where its tablespaces are")
         return []

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Why no replica was made.
 enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
@@ -186,7 +187,7 @@ package struct ReplicaCreation: Sendable {
         } else {
             values["scope"] = .string(server.scope)
             values["role"] = "replica"
-            values["datadir"] = .string(server.files.data)
+            values["datadir"] = .string(server.files.data.string)
             values["connstring"] = .string(connection)
         }
         return values.pairs.map { "--\($0.key)=\(Parameters.text($0.value) ?? "None")" }

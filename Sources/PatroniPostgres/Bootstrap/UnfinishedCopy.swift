@@ -1,6 +1,7 @@
 // What a copy or a removal has left behind that ended with its agent, or with its machine.
 
 import PatroniPlatform
+import SystemPackage
 
 /// Remains of a directory that was to become a database, or to be removed: nothing in it could be started.
 enum UnfinishedCopy {
@@ -8,12 +9,12 @@ enum UnfinishedCopy {
     static let condemned = "global/pg_control.removed"
 
     /// True when the next copy may replace what is there. Blocking.
-    static func isIn(_ data: String) -> Bool { isLeft(in: data) && !isWorkedOn(data) }
+    static func isIn(_ data: FilePath) -> Bool { isLeft(in: data) && !isWorkedOn(data) }
 
     /// A directory is no leftover when a server has ever been started there, nor when it has a control file, unless the copy had
     /// yet to flush what it wrote.
-    private static func isLeft(in data: String) -> Bool {
-        func has(_ name: String) -> Bool { FileReading.exists("\(data)/\(name)") }
+    private static func isLeft(in data: FilePath) -> Bool {
+        func has(_ name: String) -> Bool { FileReading.exists(data.appending(name)) }
         let hasControl = has("global/pg_control")
         if !hasControl, has(condemned) { return true }
         // Every start of a postmaster writes this one, and no copy brings it along.
@@ -25,23 +26,23 @@ enum UnfinishedCopy {
 
     /// A restore outlives the agent that started it, and an operator may run one: a directory into which a process still writes
     /// is left alone.
-    private static func isWorkedOn(_ data: String) -> Bool {
+    private static func isWorkedOn(_ data: FilePath) -> Bool {
         let places = Set([data, FileReading.realPath(data) ?? data])
         return ProcessTable.all().contains { process in
             guard process.pid != Machine.processID else { return false }
             let words = ProcessTable.commandLine(of: process.pid)
-            if words.contains(where: { word in places.contains { word == $0 || word.hasSuffix("=" + $0) } }) {
+            if words.contains(where: { word in places.contains { word == $0.string || word.hasSuffix("=\($0)") } }) {
                 return true
             }
             return writes(process.pid, below: places)
         }
     }
 
-    private static func writes(_ pid: Int32, below places: Set<String>) -> Bool {
-        for number in (try? FileReading.names(in: "/proc/\(pid)/fd")) ?? [] {
-            guard let file = FileReading.link("/proc/\(pid)/fd/\(number)"),
-                places.contains(where: { file.hasPrefix($0 + "/") }),
-                let information = try? FileReading.text("/proc/\(pid)/fdinfo/\(number)")
+    private static func writes(_ pid: Int32, below places: Set<FilePath>) -> Bool {
+        for number in (try? FileReading.names(in: FilePath("/proc/\(pid)/fd"))) ?? [] {
+            guard let file = FileReading.link(FilePath("/proc/\(pid)/fd/\(number)")),
+                places.contains(where: { file.starts(with: $0) }),
+                let information = try? FileReading.text(FilePath("/proc/\(pid)/fdinfo/\(number)"))
             else { continue }
             // In octal; the last two bits say how it was opened, and zero is for reading.
             let flags = information.split(separator: "\n").first { $0.hasPrefix("flags:") }
@@ -50,5 +51,5 @@ enum UnfinishedCopy {
         return false
     }
 
-    private static func hasFiles(_ data: String) -> Bool { (try? FileReading.names(in: data))?.isEmpty == false }
+    private static func hasFiles(_ data: FilePath) -> Bool { (try? FileReading.names(in: data))?.isEmpty == false }
 }

@@ -1,13 +1,14 @@
 // Owner and mode of the data directory: PostgreSQL starts only where both are exactly right.
 
 import PatroniPlatform
+import SystemPackage
 
 /// What is wrong with the data directory, and what to do about it.
 package enum DataDirectoryObstacle: Error, Sendable, Hashable, CustomStringConvertible {
-    case notOurs(path: String, owner: UInt32, us: UInt32)
-    case notChangeable(path: String, mode: UInt32, FileError)
+    case notOurs(path: FilePath, owner: UInt32, us: UInt32)
+    case notChangeable(path: FilePath, mode: UInt32, FileError)
     /// It was set without an error, and is not what it was set to.
-    case ignored(path: String, mode: UInt32)
+    case ignored(path: FilePath, mode: UInt32)
     case unreadable(FileError)
 
     package var description: String {
@@ -32,7 +33,7 @@ package enum DataDirectoryObstacle: Error, Sendable, Hashable, CustomStringConve
 package enum DataDirectoryAccess {
     /// What a correction has changed.
     package struct Correction: Sendable, Hashable, CustomStringConvertible {
-        package var path: String
+        package var path: FilePath
         package var from: UInt32
         package var to: UInt32
 
@@ -49,7 +50,7 @@ package enum DataDirectoryAccess {
     ///
     /// `user` is the one that will run PostgreSQL; the superuser runs it as another user, and nothing is checked then.
     package static func correct(
-        _ path: String, user: UInt32 = Machine.userID
+        _ path: FilePath, user: UInt32 = Machine.userID
     ) throws(DataDirectoryObstacle) -> Correction? {
         guard user != 0, let found = try ownership(path) else { return nil }
         guard found.user == user else { throw .notOurs(path: path, owner: found.user, us: user) }
@@ -65,15 +66,15 @@ package enum DataDirectoryAccess {
     }
 
     /// Gives the agent's own files the mode that the directory implies. Earlier releases always used 0600. Blocking.
-    static func correctAgentFiles(in path: String) {
+    static func correctAgentFiles(in path: FilePath) {
         for name in (try? FileReading.names(in: path)) ?? [] where agentFiles.contains(name) {
-            try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: "\(path)/\(name)")
+            try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: path.appending(name))
         }
     }
 
     private static let agentFiles: Set = ["patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.seal"]
 
-    private static func ownership(_ path: String) throws(DataDirectoryObstacle) -> FileOwnership? {
+    private static func ownership(_ path: FilePath) throws(DataDirectoryObstacle) -> FileOwnership? {
         do throws(FileError) { return try FileOwnership.of(path) } catch { throw .unreadable(error) }
     }
 }

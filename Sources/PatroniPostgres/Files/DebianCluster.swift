@@ -24,7 +24,7 @@ package struct DebianCluster: Sendable, Equatable {
         """
 
     /// The clusters whose data directory is `dataDirectory` or contains it.
-    package static func owning(_ dataDirectory: String, root: FilePath = defaultRoot) async -> [DebianCluster] {
+    package static func owning(_ dataDirectory: FilePath, root: FilePath = defaultRoot) async -> [DebianCluster] {
         var found: [DebianCluster] = []
         for (version, name) in await offPool({ registered(in: root) }) {
             let result = try? await ProgramRun(
@@ -34,7 +34,7 @@ package struct DebianCluster: Sendable, Equatable {
             let fields = (result?.isSuccess == true ? result?.output ?? "" : "")
                 .split(separator: "\0", omittingEmptySubsequences: false).map(String.init)
             let data = fields.first.flatMap { $0.isEmpty ? nil : $0 } ?? "/var/lib/postgresql/\(version)/\(name)"
-            guard await offPool({ resolved(dataDirectory).starts(with: resolved(data)) }) else { continue }
+            guard await offPool({ resolved(dataDirectory).starts(with: resolved(FilePath(data))) }) else { continue }
             found.append(
                 DebianCluster(
                     version: version, name: name, configurationDirectory: root.appending(version).appending(name),
@@ -43,13 +43,13 @@ package struct DebianCluster: Sendable, Equatable {
         return found
     }
 
-    private static func resolved(_ path: String) -> FilePath {
-        FilePath(FileReading.placeOf(path)).lexicallyNormalized()
+    private static func resolved(_ path: FilePath) -> FilePath {
+        FileReading.placeOf(path).lexicallyNormalized()
     }
 
     private static func registered(in root: FilePath) -> [(version: String, name: String)] {
         func names(_ directory: FilePath) -> [String] {
-            ((try? FileReading.names(in: directory.string)) ?? []).sorted()
+            ((try? FileReading.names(in: directory)) ?? []).sorted()
         }
         return names(root).flatMap { version in
             names(root.appending(version)).filter { name in

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 
 /// This member's PostgreSQL as the configuration describes it. A plain value: make a new one after a reload.
 package struct LocalServer: Sendable, Equatable {
@@ -27,40 +28,40 @@ package struct LocalServer: Sendable, Equatable {
 
 /// Where the files of one server are.
 package struct ServerFiles: Sendable, Equatable {
-    package var data: String
-    package var configurationDirectory: String
-    var configuration: String
-    package var baseConfiguration: String
-    package var hostBasedAuthentication: String
-    package var identityMap: String
-    var automaticConfiguration: String
-    var standbySignal: String
-    var recoverySignal: String
-    package var wal: String
-    var archiveStatus: String
+    package var data: FilePath
+    package var configurationDirectory: FilePath
+    var configuration: FilePath
+    package var baseConfiguration: FilePath
+    package var hostBasedAuthentication: FilePath
+    package var identityMap: FilePath
+    var automaticConfiguration: FilePath
+    var standbySignal: FilePath
+    var recoverySignal: FilePath
+    package var wal: FilePath
+    var archiveStatus: FilePath
 
     init(_ settings: PostgresSettings) {
         data = settings.dataDirectory
         configurationDirectory = settings.configDirectory.isEmpty ? data : settings.configDirectory
-        configuration = "\(configurationDirectory)/\(settings.configBaseName).conf"
-        baseConfiguration = "\(configurationDirectory)/\(settings.configBaseName).base.conf"
-        hostBasedAuthentication = "\(configurationDirectory)/pg_hba.conf"
-        identityMap = "\(configurationDirectory)/pg_ident.conf"
-        automaticConfiguration = "\(data)/postgresql.auto.conf"
-        standbySignal = "\(data)/standby.signal"
-        recoverySignal = "\(data)/recovery.signal"
-        wal = "\(data)/pg_wal"
-        archiveStatus = "\(wal)/archive_status"
+        configuration = configurationDirectory.appending("\(settings.configBaseName).conf")
+        baseConfiguration = configurationDirectory.appending("\(settings.configBaseName).base.conf")
+        hostBasedAuthentication = configurationDirectory.appending("pg_hba.conf")
+        identityMap = configurationDirectory.appending("pg_ident.conf")
+        automaticConfiguration = data.appending("postgresql.auto.conf")
+        standbySignal = data.appending("standby.signal")
+        recoverySignal = data.appending("recovery.signal")
+        wal = data.appending("pg_wal")
+        archiveStatus = wal.appending("archive_status")
     }
 
     /// The copy inside the data directory from which a replica gets its configuration (CFG-257).
-    func backup(of file: String) -> String { "\(data)/\(DurableFile.name(of: file)).backup" }
+    func backup(of file: FilePath) -> FilePath { data.appending(file.fileName + ".backup") }
 
     /// Where the data directory may have a file that belongs elsewhere: the agent's copy, or the one that initdb wrote.
-    func sources(of file: String) -> [String] {
+    func sources(of file: FilePath) -> [FilePath] {
         let own =
-            file == configuration ? [DurableFile.name(of: file), "postgresql.conf"] : [DurableFile.name(of: file)]
-        return ([backup(of: file)] + own.map { "\(data)/\($0)" }).filter { $0 != file }
+            file == configuration ? [file.fileName, "postgresql.conf"] : [file.fileName]
+        return ([backup(of: file)] + own.map { data.appending($0) }).filter { $0 != file }
     }
 
 }

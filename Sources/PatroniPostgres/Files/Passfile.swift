@@ -3,6 +3,7 @@
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Lines of a password file.
 enum Passfile {
@@ -30,7 +31,7 @@ enum Passfile {
     /// Writes the WAL receiver's password to `postgresql.pgpass`. If that fails, for example on a full or read-only volume, it
     /// writes the password to the data directory, where it stays until a later call succeeds. Blocking.
     static func write(_ connection: ConnectionString, for server: LocalServer) throws(FileError)
-        -> (path: String, isChanged: Bool, warning: String?)
+        -> (path: FilePath, isChanged: Bool, warning: String?)
     {
         let (writer, fallback) = (ServerFileWriter(files: server.files), fallbackPath(server.files))
         do throws(FileError) {
@@ -44,7 +45,7 @@ enum Passfile {
     }
 
     /// Base backups and pg_rewind skip names that begin with `pgsql_tmp`, so the password is not copied.
-    static func fallbackPath(_ files: ServerFiles) -> String { files.data + "/pgsql_tmp.pgpass" }
+    static func fallbackPath(_ files: ServerFiles) -> FilePath { files.data.appending("pgsql_tmp.pgpass") }
 
     private static func lines(_ text: String) -> Set<Substring> { Set(text.splitAtLineFeeds()) }
 

@@ -1,5 +1,7 @@
 // Does a running standby already follow the right upstream, and if not, what does it take (HA-254 to HA-260)?
 
+import SystemPackage
+
 /// What has to be done so that a running server follows its upstream.
 enum RecoveryChange: Sendable, Hashable {
     case none
@@ -63,7 +65,8 @@ extension RecoveryConfiguration {
 
     private static func isForeign(_ row: RunningParameter, _ wanted: RecoverySettings, _ server: LocalServer) -> Bool {
         guard mayStandElsewhere.contains(row.name), wanted.parameters[row.name] == nil else { return false }
-        return row.sourceFile != server.files.configuration && row.sourceFile != server.files.automaticConfiguration
+        return row.sourceFile != server.files.configuration.string
+            && row.sourceFile != server.files.automaticConfiguration.string
     }
 
     private static func difference(

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
+import SystemPackage
 
 /// The recovery settings of one server, complete.
 package struct RecoverySettings: Sendable, Hashable {
@@ -136,7 +137,7 @@ enum RecoveryConfiguration {
     /// The password goes into the passfile, out of sight for readers of the configuration.
     static func conninfo(_ upstream: ConnectionString, _ server: LocalServer) -> ConnectionString {
         var connection = upstream
-        if connection["password"] != nil { connection["passfile"] = server.settings.passfile }
+        if connection["password"] != nil { connection["passfile"] = server.settings.passfile.string }
         return connection
     }
 }

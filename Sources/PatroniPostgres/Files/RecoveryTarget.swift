@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Where a point-in-time recovery is to stop.
 struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
@@ -29,7 +30,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
     static func pending(in files: ServerFiles) -> RecoveryTarget? {
         let isStandby = FileReading.exists(files.standbySignal)
         let isRecovery = FileReading.exists(files.recoverySignal)
-        guard isRecovery || isStandby && FileReading.exists(files.data + "/backup_label") else { return nil }
+        guard isRecovery || isStandby && FileReading.exists(files.data.appending("backup_label")) else { return nil }
         let texts = [files.configuration, files.automaticConfiguration].compactMap {
             try? FileReading.text($0, limit: ServerFileWriter.limit)
         }

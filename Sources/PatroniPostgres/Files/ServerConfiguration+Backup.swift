@@ -2,11 +2,14 @@
 
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 
 extension ServerConfiguration {
-    private func saved(_ parameters: Parameters) -> [String] {
+    private func saved(_ parameters: Parameters) -> [FilePath] {
         let files = server.files
-        func isOwn(_ parameter: String, _ path: String) -> Bool { (parameters[parameter] ?? path) == path }
+        func isOwn(_ parameter: String, _ path: FilePath) -> Bool {
+            (parameters[parameter] ?? path.string) == path.string
+        }
         var saved = [files.configuration]
         if server.settings.customConfigurationFile == nil { saved.append(files.baseConfiguration) }
         if isOwn("hba_file", files.hostBasedAuthentication) { saved.append(files.hostBasedAuthentication) }
@@ -51,7 +54,8 @@ extension ServerConfiguration {
     /// (CFG-131).
     func appendAccess(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
         let path = server.files.hostBasedAuthentication
-        let isConfigured = server.settings.hba?.isEmpty == false || (parameters["hba_file"] ?? path) != path
+        let isConfigured =
+            server.settings.hba?.isEmpty == false || (parameters["hba_file"] ?? path.string) != path.string
         if lines.isEmpty || isConfigured { return }
         let files = server.files
         _ = try await offPool { () throws(FileError) -> Bool in
@@ -66,7 +70,7 @@ extension ServerConfiguration {
     func prepareRestored(_ parameters: Parameters) async throws(FileError) {
         try await restoreFromBackups(parameters)
         let trigger = ServerParameters.recoveryConfiguration(server)["promote_trigger_file"] ?? "promote"
-        let path = trigger.hasPrefix("/") ? trigger : "\(server.files.data)/\(trigger)"
+        let path = server.files.data.pushing(FilePath(trigger))
         try await offPool { () throws(FileError) in try DurableFile.remove(path) }
     }
 }

@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniPlatform
+import SystemPackage
 
 /// What the server's files should say.
 package struct WantedConfiguration: Sendable, Hashable {
@@ -60,7 +61,7 @@ package struct ServerConfiguration: Sendable {
     package func text(_ wanted: WantedConfiguration) -> (text: String, warnings: [String]) {
         var parameters = wanted.parameters.filter { !ParameterRules.isRecovery($0) }
         if wanted.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
-        let include = server.settings.customConfigurationFile ?? DurableFile.name(of: files.baseConfiguration)
+        let include = server.settings.customConfigurationFile?.string ?? files.baseConfiguration.fileName
         var text = ConfigurationText.header + "include \(ConfigurationText.quoted(include))\n\n"
         var warnings: [String] = []
         let isTrusting = wanted.access != .configured
@@ -72,9 +73,9 @@ package struct ServerConfiguration: Sendable {
             if let value = checked.value { text += ConfigurationText.setting(name, value) }
         }
         if isTrusting || parameters["hba_file"] == nil {
-            text += ConfigurationText.setting("hba_file", files.hostBasedAuthentication)
+            text += ConfigurationText.setting("hba_file", files.hostBasedAuthentication.string)
         }
-        if parameters["ident_file"] == nil { text += ConfigurationText.setting("ident_file", files.identityMap) }
+        if parameters["ident_file"] == nil { text += ConfigurationText.setting("ident_file", files.identityMap.string) }
         if let recovery = wanted.recovery {
             let section = RecoveryConfiguration.text(recovery, server)
             text += section.text
@@ -131,8 +132,10 @@ package struct ServerConfiguration: Sendable {
     /// The texts of pg_hba.conf and pg_ident.conf; nil for one that is left alone (CFG-101, CFG-103, CFG-534).
     func accessTexts(_ wanted: WantedConfiguration) -> (hostBased: String?, identityMap: String?) {
         if wanted.access == .trust { return (HostBasedAuthentication.trust(server.settings), nil) }
-        func text(_ lines: [String]?, _ parameter: String, _ ownPath: String) -> String? {
-            guard let lines, !lines.isEmpty, (wanted.parameters[parameter] ?? ownPath) == ownPath else { return nil }
+        func text(_ lines: [String]?, _ parameter: String, _ ownPath: FilePath) -> String? {
+            guard let lines, !lines.isEmpty, (wanted.parameters[parameter] ?? ownPath.string) == ownPath.string else {
+                return nil
+            }
             return HostBasedAuthentication.text(lines)
         }
         return (
@@ -171,11 +174,11 @@ package struct ServerConfiguration: Sendable {
         let path = server.settings.passfile
         let written = await offPool { try? writer.write(path, Passfile.text(for: connection), mode: 0o600) }
         // The data directory is no alternative here: pg_basebackup requires it to be empty.
-        return written == nil ? ["PGPASSWORD": password] : ["PGPASSFILE": path]
+        return written == nil ? ["PGPASSWORD": password] : ["PGPASSFILE": path.string]
     }
 
     /// The content of the passfile that the running configuration names, for ``RunningRecovery``.
-    func readPassfile(_ path: String) async -> String? {
+    func readPassfile(_ path: FilePath) async -> String? {
         await offPool { () -> String? in try? FileReading.text(path) }
     }
 

@@ -4,6 +4,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// A file that this program writes for the server.
 enum ConfigurationFile: String, Sendable, Hashable, CaseIterable {
@@ -14,7 +15,7 @@ package struct ServerFileWriter: Sendable {
     var files: ServerFiles
 
     /// Writes `text` unless it stands there already. True when the file was written.
-    func write(_ path: String, _ text: String, mode: UInt32? = nil) throws(FileError) -> Bool {
+    func write(_ path: FilePath, _ text: String, mode: UInt32? = nil) throws(FileError) -> Bool {
         // Through a link, as an editor would: Debian links configuration files to elsewhere.
         let path = FileReading.realPath(path) ?? path
         let wanted = mode ?? self.mode(of: path)
@@ -26,20 +27,20 @@ package struct ServerFileWriter: Sendable {
         return true
     }
 
-    func create(_ path: String) throws(FileError) -> Bool {
+    func create(_ path: FilePath) throws(FileError) -> Bool {
         if FileReading.exists(path) { return false }
         try AtomicFile.write(path, "", mode: mode(of: path))
         giveToOwner(path)
         return true
     }
 
-    func remove(_ path: String) throws(FileError) -> Bool {
+    func remove(_ path: FilePath) throws(FileError) -> Bool {
         guard FileReading.exists(path) || FileReading.link(path) != nil else { return false }
         try DurableFile.remove(path)
         return true
     }
 
-    func copy(_ path: String, to target: String) throws(FileError) {
+    func copy(_ path: FilePath, to target: FilePath) throws(FileError) {
         let bytes = try FileReading.bytes(path, limit: Self.limit)
         let target = FileReading.realPath(target) ?? target
         if let current = try? FileReading.bytes(target, limit: Self.limit), current == bytes { return }
@@ -57,7 +58,7 @@ package struct ServerFileWriter: Sendable {
     /// The operator's own settings, which the agent's file includes: what initdb wrote, until it has been set aside once.
     func provideBase() throws(FileError) {
         if FileReading.exists(files.baseConfiguration) { return }
-        let include = "include '\(DurableFile.name(of: files.baseConfiguration))'"
+        let include = "include '\(files.baseConfiguration.fileName)'"
         let all =
             [files.configuration] + files.sources(of: files.baseConfiguration) + files.sources(of: files.configuration)
         for path in all where FileReading.exists(path) {
@@ -70,21 +71,21 @@ package struct ServerFileWriter: Sendable {
     }
 
     /// Under root, where the server has another user, a file gets the owner of its directory.
-    private func giveToOwner(_ path: String) { give(path, toOwnerOf: DurableFile.directory(of: path)) }
+    private func giveToOwner(_ path: FilePath) { give(path, toOwnerOf: path.parent) }
 
-    private func give(_ path: String, toOwnerOf other: String) {
+    private func give(_ path: FilePath, toOwnerOf other: FilePath) {
         guard Machine.isSuperuser, let owner = try? FileOwnership.of(other) else { return }
-        _ = chown(path, owner.user, owner.group)
+        _ = chown(path.string, owner.user, owner.group)
     }
 
     /// Inside the data directory as the directory itself allows (0600 or 0640), elsewhere by the umask (CFG-264).
-    func mode(of path: String) -> UInt32 {
-        let inside = path.hasPrefix(files.data + "/") || path.hasPrefix((FileReading.realPath(files.data) ?? "?") + "/")
+    func mode(of path: FilePath) -> UInt32 {
+        let inside = [files.data, FileReading.realPath(files.data) ?? files.data].contains { path.starts(with: $0) }
         guard inside else { return 0o666 & ~Self.umask }
         return ((Self.permissions(files.data) ?? 0) & 0o050) == 0o050 ? 0o640 : 0o600
     }
 
-    static func permissions(_ path: String) -> UInt32? { (try? FileOwnership.of(path))?.mode }
+    static func permissions(_ path: FilePath) -> UInt32? { (try? FileOwnership.of(path))?.mode }
 
     /// Read from /proc: asking with umask(2) would change it for a moment, for all threads.
     private static let umask: UInt32 = {

@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniHA
+import SystemPackage
 
 package enum ServerParameters {
     /// The settings that go on the postmaster's command line, in Patroni's order (CFG-234 to CFG-248).
@@ -31,8 +32,8 @@ package enum ServerParameters {
         if result["wal_level"] == "hot_standby" { result["wal_level"] = "replica" }
         keepWAL(&result)
         for name in ["hba_file", "ident_file"] {
-            if let path = result[name], !path.hasPrefix("/") {
-                result[name] = "\(server.files.configurationDirectory)/\(path)"
+            if let path = result[name], FilePath(path).isRelative {
+                result[name] = server.files.configurationDirectory.appending(path).string
             }
         }
         return result

@@ -7,6 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// Starts another fencer when one is killed.
 ///
@@ -46,14 +47,14 @@ final class FencerGuard: Sendable {
         }
     }
 
-    private let directory: String
+    private let directory: FilePath
     private let isRequired: Bool
     private let isOff: Bool
     private let log: Logger
     private let state = Mutex(State())
 
     /// `search`: whether a server runs already. Blocking: looks for an earlier agent's fencer and replaces it.
-    init(_ mode: FencerMode, dataDirectory: String, search: PostmasterSearch, log: Logger) {
+    init(_ mode: FencerMode, dataDirectory: FilePath, search: PostmasterSearch, log: Logger) {
         directory = dataDirectory
         isRequired = mode == .required
         isOff = mode == .off
@@ -146,7 +147,7 @@ final class FencerGuard: Sendable {
 
     private func start(_ state: inout State) {
         if state.fencer != nil { log.error("the fencer is gone, starting another one") }
-        do throws(Errno) {
+        do throws(PatroniPlatform.Errno) {
             let (fencer, earlier) = try Fencer.start(guarding: FileReading.placeOf(directory), server: state.server)
             (state.fencer, state.news, state.problem) = (fencer, earlier, nil)
         } catch {

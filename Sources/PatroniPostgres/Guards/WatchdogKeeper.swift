@@ -4,6 +4,7 @@ import Logging
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The device in its present state. Every call may take a while.
 struct WatchdogKeeper {
@@ -22,7 +23,7 @@ struct WatchdogKeeper {
     private let log: Logger
     private let open: Opening
 
-    typealias Opening = @Sendable (String, WatchdogDevice.Driver) throws(FileError) -> WatchdogDevice
+    typealias Opening = @Sendable (FilePath, WatchdogDevice.Driver) throws(FileError) -> WatchdogDevice
 
     init(
         log: Logger,

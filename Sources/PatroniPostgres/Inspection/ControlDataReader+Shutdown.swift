@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 extension ControlDataReader {
     /// The shutdown checkpoint that `data` speaks of; nil unless a primary was shut down cleanly (HA-320).
@@ -25,7 +26,9 @@ extension ControlDataReader {
     private static let segmentHeader: UInt64 = 40
 
     private func record(at position: LSN, _ timeline: Timeline, by deadline: Moment) async -> WALRecord? {
-        let arguments = ["--path=\(dataDirectory)/pg_wal", "-t", "\(timeline)", "-s", "\(position)", "-n", "1"]
+        let arguments = [
+            "--path=\(dataDirectory.appending("pg_wal"))", "-t", "\(timeline)", "-s", "\(position)", "-n", "1",
+        ]
         let result = try? await programs.run(.walDump, arguments, english: true, by: deadline)
         guard let record = result.flatMap({ WALRecord($0.output) }), record.position == position else { return nil }
         return record

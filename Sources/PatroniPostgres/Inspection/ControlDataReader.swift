@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Control data that could not be read, and why.
 package struct ControlDataError: Error, Sendable, Hashable, CustomStringConvertible {
@@ -12,11 +13,11 @@ package struct ControlDataError: Error, Sendable, Hashable, CustomStringConverti
 
 /// Reads `global/pg_control`: directly when we know its layout, which takes microseconds, else by pg_controldata.
 package struct ControlDataReader: Sendable {
-    package var dataDirectory: String
+    package var dataDirectory: FilePath
     package var programs: PostgresPrograms
     private let time: any TimeSource
 
-    package init(dataDirectory: String, programs: PostgresPrograms, time: any TimeSource = SystemTime()) {
+    package init(dataDirectory: FilePath, programs: PostgresPrograms, time: any TimeSource = SystemTime()) {
         self.dataDirectory = dataDirectory
         self.programs = programs
         self.time = time
@@ -40,7 +41,7 @@ package struct ControlDataReader: Sendable {
 
     /// The control data. Fails when there is none, or it is damaged.
     package func read(by deadline: Moment) async throws(ControlDataError) -> ControlData {
-        let path = dataDirectory + "/global/pg_control"
+        let path = dataDirectory.appending("global/pg_control")
         var reason = "\(path) could not be read in time"
         // The server may be writing the file while we read: then the checksum is wrong for a moment.
         for attempt in 0..<5 {
@@ -65,9 +66,9 @@ package struct ControlDataReader: Sendable {
     }
 
     /// Blocking.
-    private static func readNow(_ directory: String) -> Result<ControlData, ControlFile.Problem> {
+    private static func readNow(_ directory: FilePath) -> Result<ControlData, ControlFile.Problem> {
         do throws(FileError) {
-            let found = ControlFile.parse(try FileReading.bytes(directory + "/global/pg_control", limit: 16384))
+            let found = ControlFile.parse(try FileReading.bytes(directory.appending("global/pg_control"), limit: 16384))
             return found.map { isUnstartedCopy(directory, $0) ? $0.startingUp : $0 }
         } catch {
             return .failure(.file(error.description))
@@ -75,16 +76,16 @@ package struct ControlDataReader: Sendable {
     }
 
     /// Until its first start the control file of a copy says what was true of the source. Blocking.
-    private static func isUnstartedCopy(_ directory: String, _ control: ControlData) -> Bool {
-        control.state == .inProduction && FileReading.exists(directory + "/backup_label")
-            && !FileReading.exists(directory + "/postmaster.pid")
+    private static func isUnstartedCopy(_ directory: FilePath, _ control: ControlData) -> Bool {
+        control.state == .inProduction && FileReading.exists(directory.appending("backup_label"))
+            && !FileReading.exists(directory.appending("postmaster.pid"))
     }
 
     /// Everything that pg_controldata prints, label and value, in its order (HA-082).
     package func report(by deadline: Moment) async throws(ControlDataError) -> [(label: String, value: String)] {
         let result: ProgramResult
         do throws(ProgramError) {
-            result = try await programs.run(.controlData, [dataDirectory], english: true, by: deadline)
+            result = try await programs.run(.controlData, [dataDirectory.string], english: true, by: deadline)
         } catch { throw ControlDataError(error.description) }
         guard result.isSuccess else { throw ControlDataError("pg_controldata: \(result.complaint)") }
         // pg_controldata shows the values all the same, but PostgreSQL refuses to start with them.
@@ -117,11 +118,11 @@ package struct ControlDataReader: Sendable {
     }
 
     /// Hidden files and `lost+found` don't count: a fresh mount has them. Nor do the remains of a copy that broke with its agent.
-    private static func look(at directory: String) -> Look {
+    private static func look(at directory: FilePath) -> Look {
         if UnfinishedCopy.isIn(directory) { return .empty }
         if case .success(let data) = readNow(directory) { return .holds(data) }
         do throws(FileError) {
-            let file = directory + "/global/pg_control"
+            let file = directory.appending("global/pg_control")
             if try FileReading.kind(file) == .file {
                 return obstacle(to: file).map { .inaccessible($0) } ?? .holdsFiles
             }
@@ -133,7 +134,7 @@ package struct ControlDataReader: Sendable {
     }
 
     /// A file that can't be read, as it has another owner or mode, is no damaged one: no new copy is needed. Blocking.
-    private static func obstacle(to file: String) -> String? {
+    private static func obstacle(to file: FilePath) -> String? {
         do throws(FileError) {
             _ = try FileReading.part(of: file, from: 0, count: 1)
             return nil
@@ -170,8 +171,8 @@ extension ControlData {
 /// PostgreSQL's version as the data directory states it.
 package enum DataDirectoryVersion {
     /// The major version, e.g. 15; nil when `PG_VERSION` is missing or odd (HA-319, HA-390). Blocking.
-    package static func read(_ dataDirectory: String) -> Int? {
-        guard let text = try? FileReading.text(dataDirectory + "/PG_VERSION", limit: 64) else { return nil }
+    package static func read(_ dataDirectory: FilePath) -> Int? {
+        guard let text = try? FileReading.text(dataDirectory.appending("PG_VERSION"), limit: 64) else { return nil }
         // Before 10 two numbers made a major version, as in 9.6.
         return Int(text.trimmed.prefix { $0 != "." })
     }

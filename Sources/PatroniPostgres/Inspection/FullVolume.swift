@@ -1,6 +1,7 @@
 // Detects a data or WAL volume on which PostgreSQL cannot create files.
 
 import Glibc
+import SystemPackage
 
 enum FullVolume {
     /// One WAL segment of the default size. PostgreSQL deletes a segment that it could not fill, so a volume on which it has
@@ -8,17 +9,17 @@ enum FullVolume {
     static let minimumFreeSpace: UInt64 = 16 << 20
 
     /// The data directory or its `pg_wal`, whichever is on a full volume; nil if neither is. Blocking.
-    static func find(_ files: ServerFiles) -> String? { [files.data, files.wal].first(where: isFull) }
+    static func find(_ files: ServerFiles) -> FilePath? { [files.data, files.wal].first(where: isFull) }
 
     /// Whether an error message of PostgreSQL, one of its tools or the agent reports ENOSPC or EDQUOT.
     static func isReported(in message: String) -> Bool {
         message.contains("No space left on device") || message.contains("quota exceeded")
     }
 
-    private static func isFull(_ path: String) -> Bool {
+    private static func isFull(_ path: FilePath) -> Bool {
         var info = statvfs()
         // File systems without a fixed number of blocks or inodes report a total of zero.
-        guard statvfs(path, &info) == 0, info.f_blocks > 0 else { return false }
+        guard statvfs(path.string, &info) == 0, info.f_blocks > 0 else { return false }
         return UInt64(info.f_bavail) * UInt64(info.f_frsize) < minimumFreeSpace
             || info.f_files > 0 && info.f_favail == 0
     }

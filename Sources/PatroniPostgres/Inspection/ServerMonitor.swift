@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 /// Queries the server in every HA cycle, passes the result to the components that react to it, and collects their state.
 @PostgresActor
@@ -147,7 +148,9 @@ final class ServerMonitor {
         var conditions = ServerConditions()
         let files = ServerFiles(instance.settings)
         // After the deadline the volume might be hung, and one more call would block one more thread.
-        if time.now < deadline { conditions.fullVolume = await offPool(by: deadline) { FullVolume.find(files) } ?? nil }
+        if time.now < deadline {
+            conditions.fullVolume = await offPool(by: deadline) { FullVolume.find(files)?.string } ?? nil
+        }
         conditions.applyDelay = await connections.status.applyDelay
         conditions.rewindObstacle = rewinder.obstacle
         return conditions
@@ -226,7 +229,7 @@ final class ServerMonitor {
 
     func history(of timeline: Timeline, by deadline: Moment) async -> TimelineHistory? {
         guard timeline > Timeline(1) else { return TimelineHistory(rows: []) }
-        let wal = instance.settings.dataDirectory + "/pg_wal"
+        let wal = instance.settings.dataDirectory.appending("pg_wal")
         let read = await offPool(by: deadline) { () -> (history: TimelineHistory, time: String?)? in
             guard let (history, path) = HistoryFile.read(timeline, in: wal) else { return nil }
             return (history, FileReading.modificationTime(path).map { LocalTimeZone.iso8601($0) })

@@ -4,16 +4,17 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 import PatroniWAL
+import SystemPackage
 
 /// PostgreSQL starts its WAL receiver only after it has replayed everything in `pg_wal`. Until then it reports no received
 /// LSN, and the end of `pg_wal` does not move, so one scan per postmaster is enough.
 actor UnreplayedWAL {
-    private let directory: String
+    private let directory: FilePath
     private let time: any TimeSource
     private var scan: (postmasterStart: WallTime?, end: PendingAnswer<LSN>)?
 
-    init(dataDirectory: String, time: any TimeSource) {
-        directory = dataDirectory + "/pg_wal"
+    init(dataDirectory: FilePath, time: any TimeSource) {
+        directory = dataDirectory.appending("pg_wal")
         self.time = time
     }
 
@@ -45,7 +46,7 @@ actor UnreplayedWAL {
 
     /// The end of the last complete record that recovery would reach from `position`. Nil if there is none, or if the WAL
     /// format is unknown. Blocking.
-    static func findEnd(in directory: String, from position: LSN, on timeline: Timeline) -> LSN? {
+    static func findEnd(in directory: FilePath, from position: LSN, on timeline: Timeline) -> LSN? {
         var candidates = [(timeline: timeline, start: position)]
         // The receiver can have followed timeline switches that replay has not reached.
         if let newest = HistoryFile.newest(in: directory),

@@ -3,14 +3,15 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniWAL
+import SystemPackage
 
 package struct WALFolder: WALSource, Sendable {
-    package let path: String
+    package let path: FilePath
     package let header: WALFileHeader
     /// The server's timeline and those before it, the newest first: a newer one's file begins with a copy of the older one's.
     private let timelines: [Timeline]
 
-    package init(_ path: String, timelines: [Timeline]) throws(WALProblem) {
+    package init(_ path: FilePath, timelines: [Timeline]) throws(WALProblem) {
         self.path = path
         self.timelines = timelines
         var problem = WALProblem.noWAL
@@ -19,7 +20,7 @@ package struct WALFolder: WALSource, Sendable {
         }
         for file in files {
             // Files that were made ahead are empty.
-            let first = (try? FileReading.part(of: "\(path)/\(file)", from: 0, count: WALFileHeader.size)) ?? []
+            let first = (try? FileReading.part(of: path.appending(file), from: 0, count: WALFileHeader.size)) ?? []
             do throws(WALProblem) {
                 header = try WALFileHeader(first)
                 return
@@ -36,7 +37,9 @@ package struct WALFolder: WALSource, Sendable {
     /// The name of the file that holds the segment; nil: it is gone.
     package func file(of segment: UInt64) -> String? {
         let piece = WALPiece(start: start(of: segment), count: 0)
-        return timelines.lazy.map { piece.file($0, segment: segmentSize) }.first { FileReading.exists("\(path)/\($0)") }
+        return timelines.lazy.map { piece.file($0, segment: segmentSize) }.first {
+            FileReading.exists(path.appending($0))
+        }
     }
 
     /// A recycled segment has its new name, but its first page still has the old address.
@@ -74,7 +77,8 @@ package struct WALFolder: WALSource, Sendable {
         guard let file = file(of: segment(of: position)) else { return [] }
         let offset = Int(position.rawValue % segmentSize)
         return
-            (try? FileReading.part(of: "\(path)/\(file)", from: offset, count: min(count, Int(segmentSize) - offset)))
+            (try? FileReading.part(
+                of: path.appending(file), from: offset, count: min(count, Int(segmentSize) - offset)))
             ?? []
     }
 }

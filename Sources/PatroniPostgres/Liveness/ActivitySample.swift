@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct ActivitySample: Sendable {
     /// One child of the postmaster.
@@ -23,11 +24,11 @@ struct ActivitySample: Sendable {
 
 extension ActivitySample {
     /// Blocks for as long as the WAL volume does.
-    init(postmaster: Int32, walDirectory: String, at: Moment) {
+    init(postmaster: Int32, walDirectory: FilePath, at: Moment) {
         self.init(at: at, processes: [:], segments: [:])
         for child in ProcessTable.children(of: postmaster) { processes[child.pid] = Process(reading: child) }
         for name in (try? FileReading.names(in: walDirectory)) ?? [] where WalArchiving.isSegment(name) {
-            segments[name] = FileStamp("\(walDirectory)/\(name)")
+            segments[name] = FileStamp(walDirectory.appending(name))
         }
     }
 
@@ -56,7 +57,7 @@ extension ActivitySample {
 extension ActivitySample.Process {
     /// Nil if the process has exited. Blocking.
     fileprivate init?(reading entry: ProcessEntry) {
-        guard let status = try? FileReading.text("/proc/\(entry.pid)/status"),
+        guard let status = try? FileReading.text(FilePath("/proc/\(entry.pid)/status")),
             let title = ProcessTable.commandLine(of: entry.pid).first
         else { return nil }
         let switches = status.split(separator: "\n").first { $0.hasPrefix("voluntary_ctxt_switches:") }

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 actor LivenessMonitor {
     /// An uninterrupted series of failed status queries.
@@ -61,7 +62,8 @@ actor LivenessMonitor {
         Task { [time] in
             let sample = await offPool {
                 ActivitySample(
-                    postmaster: postmaster.pid, walDirectory: postmaster.dataDirectory + "/pg_wal", at: time.now)
+                    postmaster: postmaster.pid, walDirectory: postmaster.dataDirectory.appending("pg_wal"), at: time.now
+                )
             }
             add(sample)
             sampling = nil

@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// How files of WAL get into the archive.
 enum WalArchive: Sendable, Hashable {
@@ -20,7 +21,7 @@ package struct ConfiguredValues: Sendable {
     /// The value a setting would have after a restart; nil when it can't be found out (CFG-278).
     func value(_ name: String, by deadline: Moment) async -> String? {
         let result = try? await programs.run(
-            .postgres, ["-D", files.data, "-C", name, "--config-file=\(files.configuration)"], by: deadline)
+            .postgres, ["-D", files.data.string, "-C", name, "--config-file=\(files.configuration)"], by: deadline)
         guard let result, result.isSuccess else { return nil }
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output
     }

@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 enum RunningSettings {
     /// Rows of pg_settings, for ``ParameterDifference`` and ``RecoveryConfiguration``.
@@ -33,7 +34,7 @@ enum RunningSettings {
         let conninfo = receiver?.conninfo ?? parameters.first { $0.name == "primary_conninfo" }?.setting
         var passfile: String?
         if let path = conninfo.flatMap({ ConnectionString(parsing: $0) })?["passfile"] {
-            passfile = await configuration.readPassfile(path)
+            passfile = await configuration.readPassfile(FilePath(path))
         }
         return RunningRecovery(
             parameters: parameters, receiver: receiver,
@@ -50,7 +51,7 @@ enum RunningSettings {
             SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings
             WHERE source IN ('command line', 'environment variable') OR sourcefile IN ($1, pg_catalog.current_setting('config_file'))
             OR pg_catalog.lower(name) = ANY($2::text[])
-            """, [server.files.configuration, array(ServerParameters.onCommandLine)], by: deadline)
+            """, [server.files.configuration.string, array(ServerParameters.onCommandLine)], by: deadline)
         return Parameters(rows.compactMap { row in row[0].map { ($0, row[1] ?? "") } })
             .filter { !ParameterRules.isRecovery($0) }
     }

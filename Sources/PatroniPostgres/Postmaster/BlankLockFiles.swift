@@ -2,38 +2,39 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct BlankLockFiles: Sendable {
-    var dataDirectory: String
+    var dataDirectory: FilePath
     var time: any TimeSource = SystemTime()
 
     /// A starting server writes its lock file immediately after creating it.
     private static let settlingTime: Duration = .seconds(1)
 
     /// The lock files of the sockets in `directories`, a value of `unix_socket_directories`.
-    static func socketLocks(in directories: String, port: Int) -> [String] {
-        directories.split(separator: ",").map { $0.trimmed.filter { $0 != "\"" } }.filter { $0.hasPrefix("/") }
-            .map { "\($0)/.s.PGSQL.\(port).lock" }
+    static func socketLocks(in directories: String, port: Int) -> [FilePath] {
+        directories.split(separator: ",").map { $0.trimmed.filter { $0 != "\"" } }.map { FilePath($0) }
+            .filter(\.isAbsolute).map { $0.appending(".s.PGSQL.\(port).lock") }
     }
 
     /// Removes `postmaster.pid` and those of `socketLocks` that are empty or filled with zeros, and returns their paths. Nothing
     /// is removed if a server might be running on the data directory.
-    func remove(socketLocks: [String] = []) async -> [String] {
-        let paths = [dataDirectory + "/postmaster.pid"] + socketLocks
+    func remove(socketLocks: [FilePath] = []) async -> [FilePath] {
+        let paths = [dataDirectory.appending("postmaster.pid")] + socketLocks
         let blank = await offPool { paths.filter(Self.isBlank).map { (path: $0, stamp: FileStamp($0)) } }
         if blank.isEmpty { return [] }
         let settled = time.now + Self.settlingTime
         await time.sleep(until: settled)
         // Cancellation shortens the sleep.
         guard time.now >= settled else { return [] }
-        return await offPool { () -> [String] in
+        return await offPool { () -> [FilePath] in
             guard PidOwner.search(dataDirectory) == .nobody else { return [] }
             return blank.filter { FileStamp($0.path) == $0.stamp && Self.isBlank($0.path) }.map(\.path)
                 .filter { (try? DurableFile.remove($0)) != nil }
         }
     }
 
-    private static func isBlank(_ path: String) -> Bool {
+    private static func isBlank(_ path: FilePath) -> Bool {
         (try? FileReading.bytes(path, limit: 8192))?.allSatisfy { $0 == 0 } ?? false
     }
 }

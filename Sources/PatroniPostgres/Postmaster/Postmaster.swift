@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Starting a server that did not come about.
 package struct PostmasterError: Error, Sendable, Hashable, CustomStringConvertible {
@@ -30,8 +31,8 @@ package enum StopOutcome: Sendable, Hashable {
 
 /// What a start needs to know.
 package struct PostmasterLaunch: Sendable {
-    package var dataDirectory: String
-    var configurationFile: String
+    package var dataDirectory: FilePath
+    var configurationFile: FilePath
     /// GUCs for the command line, in order: `--name=value`.
     package var options: [(name: String, value: String)] = []
     /// The agent's environment unless given.
@@ -41,7 +42,7 @@ package struct PostmasterLaunch: Sendable {
     var isOrphan = false
 
     var arguments: [String] {
-        ["-D", dataDirectory, "--config-file=\(configurationFile)"] + options.map { "--\($0.name)=\($0.value)" }
+        ["-D", dataDirectory.string, "--config-file=\(configurationFile)"] + options.map { "--\($0.name)=\($0.value)" }
     }
 
     /// What PostgreSQL must not see (HA-313): the agent's settings, systemd's socket, through which it would answer in the
@@ -58,7 +59,7 @@ package struct PostmasterLaunch: Sendable {
 
 /// One running postmaster of one data directory.
 package struct Postmaster: Sendable {
-    package let dataDirectory: String
+    package let dataDirectory: FilePath
     package let process: ProcessHandle
     let time: any TimeSource
 
@@ -101,7 +102,7 @@ package struct Postmaster: Sendable {
     /// program's by now, or as a zombie that has not been reaped yet. Removing the file would race with other starters;
     /// PostgreSQL ignores the pid that this variable names. So it never names a process that works in the data directory,
     /// or may: PostgreSQL's own lock decides about those. Blocking.
-    static func ignoringStalePid(in dataDirectory: String, programName: String) -> [String: String] {
+    static func ignoringStalePid(in dataDirectory: FilePath, programName: String) -> [String: String] {
         guard let file = PostmasterFile.read(dataDirectory), let entry = ProcessTable.entry(abs(file.pid)) else {
             return [:]
         }

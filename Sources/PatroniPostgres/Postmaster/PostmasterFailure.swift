@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// A start that failed.
 ///
@@ -16,14 +17,14 @@ struct PostmasterFailure: Sendable {
     /// ``logList(in:)`` from before the start; nil when the server is known to have got as far as its log collector.
     let formerList: FileStamp?
     /// Where the postmaster writes without a collector; it can be read if it is a file.
-    var sharedOutput = "/proc/self/fd/2"
+    var sharedOutput: FilePath = "/proc/self/fd/2"
 
     /// Changes when a log collector starts: it lists its files there.
-    static func logList(in dataDirectory: String) async -> FileStamp? {
-        await offPool { () -> FileStamp? in FileStamp(dataDirectory + listName) }
+    static func logList(in dataDirectory: FilePath) async -> FileStamp? {
+        await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(listName)) }
     }
 
-    private static let listName = "/current_logfiles"
+    private static let listName = "current_logfiles"
 
     /// PostgreSQL's own words, or where they stand. `status`: the postmaster's wait status, if it is known.
     func text(status: Int32?, by deadline: Moment) async -> String {
@@ -62,18 +63,18 @@ struct PostmasterFailure: Sendable {
 
     /// Where the log collector of this start writes. Blocking.
     private func collectorsFile() -> LogFile? {
-        let list = launch.dataDirectory + Self.listName
+        let list = launch.dataDirectory.appending(Self.listName)
         guard FileStamp(list) != formerList, let text = try? FileReading.text(list, limit: 8192) else { return nil }
         // `stderr log/postgresql.log`; of several formats the first.
         let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
         guard words.count == 2 else { return nil }
-        let path = words[1].hasPrefix("/") ? words[1] : "\(launch.dataDirectory)/\(words[1])"
+        let path = launch.dataDirectory.pushing(FilePath(words[1]))
         return LogFile(format: words[0], path: path)
     }
 
     private struct LogFile: Sendable {
         var format = "stderr"
-        var path: String
+        var path: FilePath
 
         func complaint(by deadline: Moment) async -> String? {
             await offPool(by: deadline) { () -> String? in readComplaint() } ?? nil

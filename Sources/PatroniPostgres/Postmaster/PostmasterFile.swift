@@ -1,6 +1,7 @@
 // postmaster.pid: which server runs on this data directory, and whether it accepts connections.
 
 import PatroniPlatform
+import SystemPackage
 
 /// The lines of `postmaster.pid`.
 package struct PostmasterFile: Sendable, Hashable {
@@ -36,12 +37,12 @@ package struct PostmasterFile: Sendable, Hashable {
     }
 
     /// Nil when there is none or it is unreadable. Blocking.
-    package static func read(_ dataDirectory: String) -> PostmasterFile? { (try? find(dataDirectory)) ?? nil }
+    package static func read(_ dataDirectory: FilePath) -> PostmasterFile? { (try? find(dataDirectory)) ?? nil }
 
     /// Nil when there is none, or nothing in it: a postmaster that has only begun. Blocking.
-    static func find(_ dataDirectory: String) throws(FileError) -> PostmasterFile? {
+    static func find(_ dataDirectory: FilePath) throws(FileError) -> PostmasterFile? {
         do throws(FileError) {
-            return PostmasterFile(try FileReading.text(dataDirectory + "/postmaster.pid", limit: 8192))
+            return PostmasterFile(try FileReading.text(dataDirectory.appending("postmaster.pid"), limit: 8192))
         } catch {
             if error.isNotFound { return nil }
             throw error

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// What a look for the postmaster of a data directory has found.
 package enum PostmasterSearch: Sendable {
@@ -16,7 +17,7 @@ package enum PostmasterSearch: Sendable {
 extension Postmaster {
     /// Looks for the postmaster that runs on the data directory, also one that this agent has not started (HA-017, HA-323).
     package static func find(
-        dataDirectory: String, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
+        dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> PostmasterSearch {
         let silence = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
         // A quick answer could otherwise win against a deadline that is over.
@@ -51,14 +52,14 @@ package enum PidOwner: Sendable, Hashable {
     case unclear(String)
 
     /// Looks for a postmaster without reading its file. Blocking, but never on the data directory's disk.
-    static func search(_ dataDirectory: String) -> PidOwner {
+    static func search(_ dataDirectory: FilePath) -> PidOwner {
         var hidden: Int32?
         let parents = Set(ProcessTable.all().filter { isServerChild($0.pid) }.map(\.parent))
         // This agent may have adopted a dead server's orphans, as the first process does.
         for pid in parents.sorted() where pid > 1 && pid != Machine.processID {
             let words = ProcessTable.commandLine(of: pid)
             let place = ProcessTable.workingDirectory(of: pid)
-            if place == dataDirectory || directoryArgument(words) == dataDirectory { return .postmaster(pid) }
+            if place == dataDirectory || directoryArgument(words) == dataDirectory.string { return .postmaster(pid) }
             // The data are this user's, and so is their postmaster.
             if place == nil, directoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
@@ -71,7 +72,7 @@ package enum PidOwner: Sendable, Hashable {
     }
 
     static func isCalledLikeServer(_ pid: Int32, _ programName: String) -> Bool {
-        guard let name = ProcessTable.executable(of: pid).map({ DurableFile.name(of: $0) }) else { return false }
+        guard let name = ProcessTable.executable(of: pid)?.fileName else { return false }
         return name == programName || name.hasPrefix("postgres") || name.hasPrefix("postmaster")
     }
 
@@ -86,7 +87,7 @@ package enum PidOwner: Sendable, Hashable {
 
 extension PostmasterFile {
     /// Blocking.
-    package func owner(in dataDirectory: String, programName: String) -> PidOwner {
+    package func owner(in dataDirectory: FilePath, programName: String) -> PidOwner {
         let number = abs(pid)
         if number == Machine.processID || number == Machine.parentProcessID { return .stranger(isElsewhere: true) }
         guard let entry = ProcessTable.entry(number) else {
@@ -97,7 +98,7 @@ extension PostmasterFile {
         // A single-user server can't be told from a stranger, and accepts no connections.
         if pid < 0 { return .stranger(isElsewhere: false) }
         guard let place = ProcessTable.workingDirectory(of: pid) else { return ownerInHiding(entry, dataDirectory) }
-        guard place == dataDirectory || FileReading.areSame("/proc/\(pid)/cwd", dataDirectory) else {
+        guard place == dataDirectory || FileReading.areSame(FilePath("/proc/\(pid)/cwd"), dataDirectory) else {
             return .stranger(isElsewhere: true)
         }
         // A process that began before the file was written is the postmaster that wrote it. The clock may have been set
@@ -110,11 +111,11 @@ extension PostmasterFile {
 
     /// A program with capabilities of its own hides its file and where it works, even from its own user. So do the processes
     /// of other users.
-    private func ownerInHiding(_ entry: ProcessEntry, _ dataDirectory: String) -> PidOwner {
+    private func ownerInHiding(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
         if let lead = lead(of: entry), abs(lead) <= Self.tolerance { return .postmaster(pid) }
         guard hasServerChildren else { return .stranger(isElsewhere: false) }
         switch PidOwner.directoryArgument(ProcessTable.commandLine(of: pid)) {
-        case dataDirectory: return .postmaster(pid)
+        case dataDirectory.string: return .postmaster(pid)
         case nil: return .unclear("a PostgreSQL server (pid \(pid)) hides in which directory it works")
         case .some: return .stranger(isElsewhere: false)
         }

@@ -4,6 +4,7 @@ import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 extension StopMode {
     /// The signal that means this mode to a postmaster (HA-315).
@@ -68,12 +69,12 @@ extension Postmaster {
             }
             // Creating the file may have taken long, on a slow disk or a machine that sleeps. If the server has removed the
             // file already, it is promoting: the caller sees that promotion, and judges it.
-            if let refusal = refusal() { return unlink(path) == 0 ? .failure(refusal) : .success(()) }
+            if let refusal = refusal() { return unlink(path.string) == 0 ? .failure(refusal) : .success(()) }
             var complaint = PostmasterError("PostgreSQL is not running")
-            do throws(Errno) { if try process.send(SIGUSR1) { return .success(()) } } catch {
+            do throws(PatroniPlatform.Errno) { if try process.send(SIGUSR1) { return .success(()) } } catch {
                 complaint = Self.unreachable(process, error)
             }
-            unlink(path)
+            unlink(path.string)
             return .failure(complaint)
         }
         try result.get()
@@ -83,10 +84,10 @@ extension Postmaster {
     /// the server.
     func withdrawPromotion() async {
         let path = promoteFile
-        _ = await offPool(by: time.now + .seconds(1), time: time) { unlink(path) }
+        _ = await offPool(by: time.now + .seconds(1), time: time) { unlink(path.string) }
     }
 
-    private var promoteFile: String { dataDirectory + "/promote" }
+    private var promoteFile: FilePath { dataDirectory.appending("promote") }
 
     private func send(_ signal: Int32, or complaint: String) throws(PostmasterError) {
         if !(try send(signal)) { throw PostmasterError(complaint) }
@@ -94,12 +95,12 @@ extension Postmaster {
 
     /// False when the process is gone.
     private func send(_ signal: Int32) throws(PostmasterError) -> Bool {
-        do throws(Errno) { return try process.send(signal) } catch {
+        do throws(PatroniPlatform.Errno) { return try process.send(signal) } catch {
             throw Self.unreachable(process, error)
         }
     }
 
-    private static func unreachable(_ process: ProcessHandle, _ error: Errno) -> PostmasterError {
+    private static func unreachable(_ process: ProcessHandle, _ error: PatroniPlatform.Errno) -> PostmasterError {
         PostmasterError("could not signal the postmaster (pid \(process.pid)): \(error)")
     }
 }

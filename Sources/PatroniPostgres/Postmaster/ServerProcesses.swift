@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// One process below a postmaster.
 struct ServerProcess: Sendable, Hashable {
@@ -96,7 +97,7 @@ extension Postmaster {
     /// Ends the processes that a killed postmaster left behind. A new one refuses to start while they hold the
     /// shared memory. True when none is left; nothing is touched while a postmaster lives.
     static func terminateLeftovers(
-        dataDirectory: String, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
+        dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> Bool {
         let name = programs.serverName
         // First the polite way, in which a process still cleans up.
@@ -113,7 +114,7 @@ extension Postmaster {
 
     /// PostgreSQL processes that live in the data directory without a postmaster (each backend leads a session of
     /// its own, so the directory is what they have in common); nil while there is a postmaster, or may be.
-    private static func findLeftovers(_ dataDirectory: String, _ programName: String) -> [ProcessHandle]? {
+    private static func findLeftovers(_ dataDirectory: FilePath, _ programName: String) -> [ProcessHandle]? {
         guard let directory = FileReading.realPath(dataDirectory) else { return [] }
         if let file = PostmasterFile.read(dataDirectory) {
             if file.pid < 0, ProcessTable.entry(-file.pid)?.isAlive == true { return nil }

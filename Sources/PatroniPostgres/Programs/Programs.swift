@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// PostgreSQL's own programs, by the names they have unless `bin_name` says otherwise.
 package enum PostgresProgram: String, Sendable, Hashable, CaseIterable {
@@ -18,7 +19,7 @@ package enum PostgresProgram: String, Sendable, Hashable, CaseIterable {
 /// Finds and runs programs.
 package struct PostgresPrograms: Sendable, Hashable {
     /// Empty: found through PATH.
-    package var binDirectory: String
+    package var binDirectory: FilePath
     /// Custom names, `pg_ctl` → `pg_ctl15` (`bin_name`).
     package var programNames: [String: String]
     /// Words before every command, e.g. `setpriv …`. Tests run as root, PostgreSQL refuses to.
@@ -26,7 +27,7 @@ package struct PostgresPrograms: Sendable, Hashable {
     /// Applies to a run that does not specify its output.
     var defaultOutput: ProgramOutput = .captured
 
-    package init(binDirectory: String, programNames: [String: String] = [:]) {
+    package init(binDirectory: FilePath, programNames: [String: String] = [:]) {
         self.binDirectory = binDirectory
         self.programNames = programNames
     }
@@ -34,12 +35,11 @@ package struct PostgresPrograms: Sendable, Hashable {
     /// The program's path, or its bare name when it is to be found through PATH.
     package func path(_ program: PostgresProgram) -> String {
         let name = programNames[program.rawValue] ?? program.rawValue
-        if binDirectory.isEmpty { return name }
-        return binDirectory.hasSuffix("/") ? binDirectory + name : binDirectory + "/" + name
+        return binDirectory.appending(name).string
     }
 
     /// What the server's program is called, as its processes show it.
-    var serverName: String { DurableFile.name(of: path(.postgres)) }
+    var serverName: String { FilePath(path(.postgres)).fileName }
 
     /// Runs one of PostgreSQL's programs. `english`: messages are parsed, so the locale is `C` (HA-322).
     package func run(

@@ -3,6 +3,7 @@
 import Glibc
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Programs have sessions of their own, so they outlive an agent that was killed. Starting PostgreSQL on files that one of
 /// them is still writing would damage them; and ending a copy would leave half of one, which only an operator may throw
@@ -17,14 +18,14 @@ struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
 
     /// Nil when there is none. For an agent that has not started such a program itself yet.
     static func find(
-        workingOn dataDirectory: String, _ programs: PostgresPrograms, by deadline: Moment
+        workingOn dataDirectory: FilePath, _ programs: PostgresPrograms, by deadline: Moment
     ) async -> StrayProgram? {
-        let names = Set([.baseBackup, .rewind, .initdb].map { DurableFile.name(of: programs.path($0)) })
+        let names = Set([.baseBackup, .rewind, .initdb].map { FilePath(programs.path($0)).fileName })
         return await offPool(by: deadline) { () -> StrayProgram? in
             for process in ProcessTable.all() where process.pid != Machine.processID {
                 let words = ProcessTable.commandLine(of: process.pid)
-                guard let name = words.first.map({ DurableFile.name(of: $0) }), names.contains(name) else { continue }
-                guard words.contains(where: { $0 == dataDirectory || $0.hasSuffix("=" + dataDirectory) }) else {
+                guard let name = words.first.map({ FilePath($0).fileName }), names.contains(name) else { continue }
+                guard words.contains(where: { $0 == dataDirectory.string || $0.hasSuffix("=\(dataDirectory)") }) else {
                     continue
                 }
                 if !isOrphanedHelper(process) { return StrayProgram(name: name, pid: process.pid) }

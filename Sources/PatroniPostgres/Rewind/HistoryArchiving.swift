@@ -4,6 +4,7 @@ import Logging
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// What `archive_status` says of a timeline's history.
 package enum HistoryMark: String, Sendable {
@@ -12,15 +13,15 @@ package enum HistoryMark: String, Sendable {
     /// The archiver has taken the history, or need not.
     case done
 
-    package func path(_ timeline: Timeline, in status: String) -> String {
-        HistoryFile.path(of: timeline, in: status) + "." + rawValue
+    package func path(_ timeline: Timeline, in status: FilePath) -> FilePath {
+        HistoryFile.path(of: timeline, in: status).appendingSuffix("." + rawValue)
     }
 
-    func remove(_ timeline: Timeline, in status: String) throws(FileError) {
+    func remove(_ timeline: Timeline, in status: FilePath) throws(FileError) {
         try DurableFile.remove(path(timeline, in: status))
     }
 
-    static func read(_ timeline: Timeline, in status: String) -> HistoryMark? {
+    static func read(_ timeline: Timeline, in status: FilePath) -> HistoryMark? {
         [.ready, .done].first { FileReading.exists($0.path(timeline, in: status)) }
     }
 }
@@ -120,7 +121,7 @@ struct HistoryArchiving: Sendable {
         return true
     }
 
-    private func name(_ timeline: Timeline) -> String { DurableFile.name(of: HistoryFile.path(of: timeline, in: "")) }
+    private func name(_ timeline: Timeline) -> String { HistoryFile.path(of: timeline, in: "").fileName }
 
     // MARK: the archiver
 
@@ -177,10 +178,10 @@ struct HistoryArchiving: Sendable {
     /// Nil: unknown. `restore_command` fails for a missing file, and for much else.
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
-        let copy = files.wal + "/patroni.history"
+        let copy = files.wal.appending("patroni.history")
         let line = ArchiveCommand.text(restoreCommand, path: "pg_wal/patroni.history", file: name(timeline))
         let result = try? await programs.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.data, line],
+            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "restore", files.data.string, line],
             by: time.now + Self.restorePatience)
         let isThere = await offPool { () -> Bool in
             defer { try? FileTree.remove(copy) }

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 extension Rewind {
     /// A server that starts follows the newest timeline that its files know of, whatever its control data say. If that is
@@ -27,7 +28,7 @@ extension Rewind {
         if pieces == nil { await remove(after: local.timeline, wal) }
     }
 
-    private func remove(after timeline: Timeline, _ wal: String) async {
+    private func remove(after timeline: Timeline, _ wal: FilePath) async {
         do throws(FileError) {
             let removed = try await changeOffPool(wal) { () throws(FileError) -> Int in
                 try HistoryFile.removeWAL(after: timeline, in: wal)

@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 package struct Rewind: Sendable {
     let server: LocalServer
@@ -151,7 +152,7 @@ package struct Rewind: Sendable {
     /// its WAL ends (HA-077). The server must be stopped. Returns what was wrong, nil when it worked.
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.data
-        if server.version >= 150_000, await offPool({ FileReading.exists("\(data)/backup_label") }) {
+        if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
             return "there is a backup_label: only an ordinary recovery can use it"
         }
         await saveWaiting(by: deadline)
@@ -160,12 +161,12 @@ package struct Rewind: Sendable {
             return error.description
         }
         var options = await lastOptions()
-        options["config_file"] = server.files.configuration
+        options["config_file"] = server.files.configuration.string
         options["archive_mode"] = "on"
         options["archive_command"] = "false"
         // The checkpoint at the end would recycle what pg_rewind needs, and what tells which transactions are lost.
         options["wal_keep_size"] = "1048576"
-        var arguments = ["--single", "-D", data]
+        var arguments = ["--single", "-D", data.string]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
         logger.info("running crash recovery in single user mode")
         let environment = await offPool { Postmaster.ignoringStalePid(in: data, programName: programs.serverName) }
@@ -180,7 +181,7 @@ package struct Rewind: Sendable {
 
     /// The settings of the last start: recovery refuses to run with smaller ones.
     private func lastOptions() async -> [String: String] {
-        let path = "\(server.files.data)/postmaster.opts"
+        let path = server.files.data.appending("postmaster.opts")
         let text = await offPool { () -> String in (try? FileReading.text(path)) ?? "" }
         return Self.options(postmasterOptions: text)
     }
@@ -332,7 +333,7 @@ package struct Rewind: Sendable {
     private static let restorePatience: Duration = .seconds(600)
 
     private func fetch(_ segment: String, _ restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
-        let line = ArchiveCommand.text(restore, path: "\(server.files.wal)/\(segment)", file: segment)
+        let line = ArchiveCommand.text(restore, path: server.files.wal.appending(segment).string, file: segment)
         guard let words = CommandWords(line) else { return false }
         logger.info("Trying to fetch the missing wal: \(line)")
         let limit = min(deadline, time.now + Self.restorePatience)
@@ -355,6 +356,6 @@ package struct Rewind: Sendable {
             arguments.append("--restore-target-wal")
             if !isConfigurationInside { arguments.append("--config-file=\(server.files.configuration)") }
         }
-        return arguments + ["-D", server.files.data, "--source-server", source]
+        return arguments + ["-D", server.files.data.string, "--source-server", source]
     }
 }

@@ -2,6 +2,7 @@
 
 import PatroniClusterModel
 import PatroniPlatform
+import SystemPackage
 
 /// A promotion begins the timeline after the last one whose history file is there, without a gap. So a number is left out by
 /// writing such a file, with a history that no server can follow: one that left the current timeline before its first record.
@@ -15,7 +16,7 @@ enum SkippedTimelines {
 
     /// Belongs right before the promotion: a standby that starts would try to follow the file's timeline. Blocking.
     static func write(
-        _ timelines: [Timeline], leaving own: Timeline, in wal: String
+        _ timelines: [Timeline], leaving own: Timeline, in wal: FilePath
     ) throws(FileError) {
         for timeline in timelines {
             let path = HistoryFile.path(of: timeline, in: wal)
@@ -25,12 +26,12 @@ enum SkippedTimelines {
     }
 
     /// Removes what is left of a promotion that did not take place. Returns the timelines. Blocking.
-    static func removeUnused(in wal: String) throws(FileError) -> [Timeline] {
+    static func removeUnused(in wal: FilePath) throws(FileError) -> [Timeline] {
         var removed: [Timeline] = []
         for timeline in HistoryFile.timelines(in: wal).sorted(by: >) {
             guard let found = HistoryFile.read(timeline, in: wal), isOurs(found.history) else { break }
             try DurableFile.remove(found.path)
-            for state in [HistoryMark.ready, .done] { try state.remove(timeline, in: wal + "/archive_status") }
+            for state in [HistoryMark.ready, .done] { try state.remove(timeline, in: wal.appending("archive_status")) }
             removed.append(timeline)
         }
         return removed

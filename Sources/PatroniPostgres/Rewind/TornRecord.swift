@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import PatroniWAL
+import SystemPackage
 
 /// A primary that fails while it writes a record across a segment boundary, typically on a full volume, leaves the first part
 /// of that record behind. The new timeline begins where the record begins. A replica that has the first part requests the rest
@@ -40,13 +41,13 @@ struct TornRecord: Sendable, Hashable {
     }
 
     /// Sets the record's length to zero, which marks the end of WAL. Needs no free space. The server must be stopped. Blocking.
-    func erase(in walDirectory: String) throws(FileError) {
+    func erase(in walDirectory: FilePath) throws(FileError) {
         let piece = WALPiece(start: position, count: 4)
-        let path = "\(walDirectory)/\(piece.file(timeline, segment: segmentSize))"
+        let path = walDirectory.appending(piece.file(timeline, segment: segmentSize))
         var offset = piece.offset(segment: segmentSize)
         // A record that starts a page follows the page header, which is longer on the first page of a segment.
         if position.rawValue % Self.pageSize == 0 { offset += offset == 0 ? WALFileHeader.size : 24 }
-        let file = open(path, O_WRONLY | O_CLOEXEC)
+        let file = open(path.string, O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { throw FileError("open", path, .last) }
         defer { close(file) }
         let zeros = [UInt8](repeating: 0, count: piece.count)

@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// A few bytes of WAL within one segment.
 struct WALPiece: Sendable, Hashable {
@@ -37,7 +38,7 @@ struct WALPiece: Sendable, Hashable {
 
 /// Compares through a connection to the leader, whose user may read files as pg_rewind does.
 struct WALBytes {
-    let wal: String
+    let wal: FilePath
     let leader: SQLConnection
 
     private static let segmentSize = """
@@ -72,7 +73,7 @@ struct WALBytes {
         _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async -> [UInt8]? {
         for timeline in timelines {
-            let path = wal + "/" + piece.file(timeline, segment: segment)
+            let path = wal.appending(piece.file(timeline, segment: segment))
             let read = await offPool(by: deadline) {
                 try? FileReading.part(of: path, from: piece.offset(segment: segment), count: piece.count)
             }

@@ -4,6 +4,7 @@ import Glibc
 import Logging
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct WalArchiving: Sendable {
     let files: ServerFiles
@@ -61,10 +62,10 @@ struct WalArchiving: Sendable {
     }
 
     private func patience(with file: String) async -> Duration {
-        let (path, patience) = ("\(files.wal)/\(file)", patience)
+        let (path, patience) = (files.wal.appending(file), patience)
         return await offPool { () -> Duration in
             var info = stat()
-            return patience + .seconds(stat(path, &info) == 0 ? Int(info.st_size) / Self.slowest : 0)
+            return patience + .seconds(stat(path.string, &info) == 0 ? Int(info.st_size) / Self.slowest : 0)
         }
     }
 
@@ -82,7 +83,7 @@ struct WalArchiving: Sendable {
         // The server runs it in its data directory, where commands may name files relatively; through a shell, as PostgreSQL
         // does it (HA-402).
         let result = try await programs.run(
-            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "archive", files.data, line], by: deadline)
+            "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "archive", files.data.string, line], by: deadline)
         return result.isSuccess ? nil : result.complaint
     }
 
@@ -92,7 +93,7 @@ struct WalArchiving: Sendable {
         return await offPool { () -> [String] in
             let names = (try? FileReading.names(in: files.archiveStatus)) ?? []
             let waiting = names.filter { $0.hasSuffix(".ready") }.map { String($0.dropLast(6)) }.filter { name in
-                Self.isArchived(name) && FileReading.exists("\(files.wal)/\(name)")
+                Self.isArchived(name) && FileReading.exists(files.wal.appending(name))
             }
             return waiting.filter(Self.isHistory) + waiting.filter { !Self.isHistory($0) }
         }
@@ -118,8 +119,10 @@ struct WalArchiving: Sendable {
     private func markDone(_ file: String) async {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in
-            let mark = "\(files.archiveStatus)/\(file)"
-            do throws(FileError) { try DurableFile.move(mark + ".ready", to: mark + ".done") } catch {
+            let mark = files.archiveStatus.appending(file)
+            do throws(FileError) {
+                try DurableFile.move(mark.appendingSuffix(".ready"), to: mark.appendingSuffix(".done"))
+            } catch {
                 logger.error("\(error)")
             }
         }
@@ -132,7 +135,7 @@ struct WalArchiving: Sendable {
         await offPool { () -> Void in
             do throws(FileError) {
                 for name in try FileReading.names(in: files.archiveStatus) where !name.contains(".history.") {
-                    try DurableFile.remove("\(files.archiveStatus)/\(name)")
+                    try DurableFile.remove(files.archiveStatus.appending(name))
                 }
             } catch { logger.error("\(error)") }
         }

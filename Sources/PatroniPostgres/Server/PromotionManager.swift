@@ -8,6 +8,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 /// Owns the ``PromotionMarker``, and stops a server whose promotion completes too late.
 @PostgresActor
@@ -151,6 +152,6 @@ final class PromotionManager {
         let path = PromotionMarker.path(in: instance.settings.dataDirectory)
         hasMarker = false
         fencer?.setPromotionPending(false)
-        _ = await offPool(by: deadline, time: time) { unlink(path) }
+        _ = await offPool(by: deadline, time: time) { unlink(path.string) }
     }
 }

@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 @PostgresActor
 struct ServerLauncher {
@@ -138,7 +139,7 @@ struct ServerLauncher {
     /// Gives an operator's `pg_ctl stop` time to notice that the pid file is gone. If a new server recreated the file first,
     /// `pg_ctl` would wait for a minute. A crash leaves the pid file in place, so a restart after a crash is not delayed.
     private func waitForExternalStop() async {
-        let file = instance.settings.dataDirectory + "/postmaster.pid"
+        let file = instance.settings.dataDirectory.appending("postmaster.pid")
         guard let exit = tracker.lastExit,
             await offPool(by: time.now + .seconds(1), { FileReading.exists(file) }) == false
         else { return }

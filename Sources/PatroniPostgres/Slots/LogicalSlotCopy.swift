@@ -7,6 +7,7 @@ import PatroniConfiguration
 import PatroniHA
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The state of logical slots as read from a primary.
 struct LogicalSlotCopy: Sendable, Hashable {
@@ -80,20 +81,20 @@ struct LogicalSlotCopy: Sendable, Hashable {
     }
 
     /// Puts the slots into the data directory of a stopped server. Blocking.
-    func write(dataDirectory: String) throws(FileError) {
+    func write(dataDirectory: FilePath) throws(FileError) {
         for slot in slots {
-            let place = "\(dataDirectory)/pg_replslot/\(slot.name)"
-            let temporary = place + ".tmp"
+            let place = dataDirectory.appending("pg_replslot/\(slot.name)")
+            let temporary = place.appendingSuffix(".tmp")
             try FileTree.remove(temporary)
             try GroupAccess.createDirectory(temporary)
-            try AtomicFile.write(temporary + "/state", slot.state, mode: GroupAccess.fileMode(in: temporary))
+            try AtomicFile.write(temporary.appending("state"), slot.state, mode: GroupAccess.fileMode(in: temporary))
             try FileTree.remove(place)
             try DurableFile.move(temporary, to: place)
         }
     }
 
     /// Removes the slots again. Blocking.
-    func remove(dataDirectory: String) {
-        for slot in slots { try? FileTree.remove("\(dataDirectory)/pg_replslot/\(slot.name)") }
+    func remove(dataDirectory: FilePath) {
+        for slot in slots { try? FileTree.remove(dataDirectory.appending("pg_replslot/\(slot.name)")) }
     }
 }

@@ -1,6 +1,7 @@
 // The slots that a stopped server will find when it starts: PostgreSQL refuses to start with settings that don't suit them.
 
 import PatroniPlatform
+import SystemPackage
 
 /// What `pg_replslot` asks of the next start.
 struct SlotsOnDisk: Sendable, Hashable {
@@ -13,10 +14,10 @@ struct SlotsOnDisk: Sendable, Hashable {
 extension SlotsOnDisk {
 
     /// Temporary ones go at the start. Blocking.
-    init(_ dataDirectory: String) {
-        let folder = dataDirectory + "/pg_replslot"
+    init(_ dataDirectory: FilePath) {
+        let folder = dataDirectory.appending("pg_replslot")
         for name in (try? FileReading.names(in: folder)) ?? [] {
-            guard let state = try? FileReading.part(of: "\(folder)/\(name)/state", from: 0, count: 88),
+            guard let state = try? FileReading.part(of: folder.appending("\(name)/state"), from: 0, count: 88),
                 state.count == 88
             else { continue }
             // Behind four numbers and a name of 64 bytes: the database, and whether it outlives its session.

@@ -3,6 +3,7 @@
 import ArgumentParser
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct EtcdCommand: MachineCommand {
     static let configuration = CommandConfiguration(
@@ -33,7 +34,7 @@ struct EtcdSnapshotCommand: MachineCommand {
         try await Host.changing { host throws(MachineFailure) in
             let admin = try EtcdAdmin(host, try EtcdCommand.requireMember(host))
             let url = try admin.voter(in: try await admin.survey())
-            host.say(try await EtcdSnapshots(host: host).take(from: url, label: "manual"))
+            host.say(try await EtcdSnapshots(host: host).take(from: url, label: "manual").string)
         }
     }
 }
@@ -50,10 +51,12 @@ struct EtcdRestoreCommand: MachineCommand {
     @Argument(
         help: "The snapshot file.", completion: .file(),
         transform: {
-            guard let path = FileReading.realPath($0) else { throw ValidationError("the file does not exist") }
+            guard let path = FileReading.realPath(FilePath($0)) else {
+                throw ValidationError("the file does not exist")
+            }
             return path
         })
-    var file: String
+    var file: FilePath
 
     @Option(
         name: .customLong("attempt"),
@@ -133,7 +136,7 @@ struct EtcdStartCheckCommand: MachineCommand {
         }
         // Without its data, a member bootstraps a second cluster, or joins a restored one under an ID that the restore reuses.
         if EtcdUpgradePath.recorded(layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
-            OwnedFile.isEmpty(layout.etcdData + "/member/wal")
+            OwnedFile.isEmpty(layout.etcdData.appending("member/wal"))
         {
             throw MachineFailure(
                 "cannot start etcd: its data in \"\(layout.etcdData)\" has been lost\nHINT: If etcd has quorum, remove "

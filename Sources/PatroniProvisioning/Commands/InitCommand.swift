@@ -6,6 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 struct InitCommand: MachineCommand {
     static let configuration = CommandConfiguration(
@@ -102,7 +103,7 @@ struct InitCommand: MachineCommand {
             Endpoint.split(postgres?["connect_address"]?.string ?? "", defaultPort: 5432) ?? ("", 5432)
         let user = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
         // An adopted server can have a certificate from another CA.
-        let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberIdentity)
+        let usesClusterCA = postgres?["parameters"]?["ssl_cert_file"] == .string(layout.memberIdentity.string)
         let tls = usesClusterCA ? "sslmode=verify-ca sslrootcert=\(layout.authority)" : "sslmode=require"
         return """
 
@@ -173,7 +174,8 @@ struct InitCommand: MachineCommand {
             }
             plan.supersededFiles = found.supersededFiles
         }
-        database.programs = try await inspection.programs(version: nil, given: adoption?.programs ?? options.binDir)
+        database.programs = try await inspection.programs(
+            version: nil, given: adoption?.programs.string ?? options.binDir)
         if let locale,
             try await !host.tools.run(["env", "LC_ALL=\(locale)", "sh", "-c", "locale 2>&1"]).hasPrefix("LANG")
         {
@@ -202,7 +204,7 @@ struct InitCommand: MachineCommand {
     private func check(_ store: JSONObject, _ host: Host) async throws(MachineFailure) {
         for (path, _) in MemberSettings.storeFiles(in: store) {
             let file = store.value(at: path[...])?.string ?? ""
-            guard file.hasPrefix("/"), try await host.asPostgres.succeeds(["test", "-r", file]) else {
+            guard FilePath(file).isAbsolute, try await host.asPostgres.succeeds(["test", "-r", file]) else {
                 throw MachineFailure(
                     "\(path.joined(separator: ".")): \(file) has to be an absolute path that postgres can read")
             }

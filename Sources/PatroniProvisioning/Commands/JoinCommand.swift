@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct JoinCommand: MachineCommand {
     static let configuration = CommandConfiguration(
@@ -22,7 +23,7 @@ struct JoinCommand: MachineCommand {
     @Option(
         name: .customLong("token-file"), help: "A file with the token, which keeps it out of the list of processes.",
         completion: .file(),
-        transform: { try FileReading.text($0, limit: 4096) })
+        transform: { try FileReading.text(FilePath($0), limit: 4096) })
     var tokenFile: String?
 
     @Flag(name: .customLong("witness"), help: "Run etcd only: the third machine beside two database servers.")
@@ -93,7 +94,8 @@ struct JoinCommand: MachineCommand {
         if !witness {
             let theirs = invitation.settings["postgresql"]
             let programs = try await inspection.programs(
-                version: invitation.postgresVersion, given: options.binDir, hint: theirs?["bin_dir"]?.string)
+                version: invitation.postgresVersion, given: options.binDir,
+                hint: theirs?["bin_dir"]?.string.map { FilePath($0) })
             let port = theirs?["connect_address"]?.string.flatMap { Endpoint.split($0, defaultPort: 5432)?.port }
             let database = MemberSettings.Database(
                 dataDirectory: options.dataDirectory(scope: new.scope), programs: programs,

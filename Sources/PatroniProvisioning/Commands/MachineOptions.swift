@@ -3,6 +3,7 @@
 import ArgumentParser
 import PatroniHTTP
 import PatroniPlatform
+import SystemPackage
 
 struct MachineOptions: ParsableArguments {
     @Option(name: .customLong("name"), help: "This member's name. (default: the host name, up to its first dot)")
@@ -35,8 +36,8 @@ struct MachineOptions: ParsableArguments {
         }
         for (option, path) in [("--data-dir", dataDir), ("--bin-dir", binDir)] {
             guard let path else { continue }
-            let parts = path.split(separator: "/")
-            if !path.hasPrefix("/") || parts.isEmpty || parts.contains("..") || parts.contains(".")
+            let parts = FilePath(path).components
+            if FilePath(path).isRelative || parts.isEmpty || parts.contains(where: { $0.kind != .regular })
                 || path.contains(where: \.isNewline)
             {
                 throw ValidationError("\(option) wants a plain absolute path, such as /srv/postgresql/shop")
@@ -50,9 +51,8 @@ struct MachineOptions: ParsableArguments {
         return name
     }
 
-    func dataDirectory(scope: String) -> String {
-        dataDir.map { "/" + $0.split(separator: "/").joined(separator: "/") }
-            ?? "\(Distribution().postgresHome)/\(scope)"
+    func dataDirectory(scope: String) -> FilePath {
+        dataDir.map { FilePath("/").appending($0) } ?? Distribution().postgresHome.appending(scope)
     }
 
     /// A repeated command goes on with the first one's plan, so it must not ask for something else.
@@ -65,8 +65,9 @@ struct MachineOptions: ParsableArguments {
         if let plan = machine.plan, machine.role != .witness {
             isSame =
                 isSame && port ?? plan.port == plan.port
-                && binDir ?? plan.postgres("bin_dir") == plan.postgres("bin_dir")
-            isSame = isSame && (dataDir == nil || dataDirectory(scope: machine.scope) == plan.postgres("data_dir"))
+                && FilePath(binDir ?? plan.postgres("bin_dir")) == FilePath(plan.postgres("bin_dir"))
+            isSame =
+                isSame && (dataDir == nil || dataDirectory(scope: machine.scope) == FilePath(plan.postgres("data_dir")))
         }
         if isSame { return }
         let command = machine.role == .founder ? "init" : machine.role == .witness ? "join --witness" : "join"

@@ -5,6 +5,7 @@ import Glibc
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 package struct MachineProgram: Sendable {
     private let word: Word
@@ -31,20 +32,22 @@ package struct MachineProgram: Sendable {
 
     /// Nil: the arguments are the agent's. They are when its options follow the word, and when the word stands alone and names
     /// a configuration in `folder`.
-    package init?(_ arguments: [String], in folder: String = ".") {
+    package init?(_ arguments: [String], in folder: FilePath = ".") {
         guard let word = arguments.first.flatMap(Word.init) else { return nil }
         let rest = Array(arguments.dropFirst())
         let agents = ["--validate-config", "--generate-", "--dsn", "--print", "--ignore-listen-port", "--version"]
         if rest.contains(where: { agents.contains(where: $0.hasPrefix) || ["-i", "-p", "-ip", "-pi"].contains($0) }) {
             return nil
         }
-        if rest.isEmpty, Self.isConfiguration("\(folder)/\(word.rawValue)") { return nil }
+        if rest.isEmpty, Self.isConfiguration(folder.appending(word.rawValue)) { return nil }
         (self.word, self.arguments) = (word, rest)
     }
 
     /// A file of the command's name need not be a configuration: `patroni token > token` creates such a file.
-    private static func isConfiguration(_ path: String) -> Bool {
-        guard let tree = try? ConfigurationLoader(path: path, environment: [:]).load().values else { return false }
+    private static func isConfiguration(_ path: FilePath) -> Bool {
+        guard let tree = try? ConfigurationLoader(path: path.string, environment: [:]).load().values else {
+            return false
+        }
         return Schema.local.contains { setting in setting.keys.first.flatMap { tree[$0] } != nil }
     }
 

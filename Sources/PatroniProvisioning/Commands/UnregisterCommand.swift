@@ -23,13 +23,13 @@ struct UnregisterCommand: MachineCommand {
     static func run(on host: Host) async throws(MachineFailure) {
         // A witness has no database, and an unfinished setup unregisters the cluster when it is resumed.
         if try MachineRecord.read(host.layout) != nil, !FileReading.exists(host.layout.memberFile) { return }
-        let loader = ConfigurationLoader(path: host.layout.configuration, environment: [:])
+        let loader = ConfigurationLoader(path: host.layout.configuration.string, environment: [:])
         let postgres = try MachineFailure.catching {
             try ConfigurationKeeper(loader: loader, loaded: try loader.load(), at: .here).local.postgres
         }
         let registry = DebianRegistry(host: host)
         for cluster in await registry.clusters(owning: postgres.dataDirectory)
-        where FileReading.areSame(cluster.configurationDirectory.string, postgres.configDirectory) {
+        where FileReading.areSame(cluster.configurationDirectory, postgres.configDirectory) {
             throw MachineFailure(
                 "cannot unregister \(cluster.version)/\(cluster.name): the member uses its configuration directory\n"
                     + "HINT: Copy \"\(cluster.configurationDirectory)\" to a place outside /etc/postgresql, set "

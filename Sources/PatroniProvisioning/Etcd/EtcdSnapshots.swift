@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct EtcdSnapshots: Sendable {
     static let kept = 5
@@ -13,13 +14,13 @@ struct EtcdSnapshots: Sendable {
     }
 
     /// Returns the file's path. Only snapshots whose label starts with `before-` are rotated.
-    func take(from url: String, label: String) async throws(MachineFailure) -> String {
+    func take(from url: String, label: String) async throws(MachineFailure) -> FilePath {
         let layout = host.layout
         try EtcdSettings.check(url: url)
         return try await keep(label) { file throws(MachineFailure) in
             try await host.tools.run([
-                "etcdctl", "--endpoints", url, "--cacert", layout.authority, "--cert", layout.memberIdentity, "--key",
-                layout.memberIdentity, "snapshot", "save", file,
+                "etcdctl", "--endpoints", url, "--cacert", layout.authority.string, "--cert",
+                layout.memberIdentity.string, "--key", layout.memberIdentity.string, "snapshot", "save", file.string,
             ])
         }
     }
@@ -27,29 +28,29 @@ struct EtcdSnapshots: Sendable {
     /// For a member that is stopped. Such a copy has no checksum: restoring it takes `--skip-hash-check`.
     func copyOwn(before change: String) async throws(MachineFailure) {
         _ = try await keep("before-\(change)") { file throws(MachineFailure) in
-            try await host.tools.run(["cp", host.layout.etcdData + "/member/snap/db", file])
-            try await host.tools.run(["sync", file])
+            try await host.tools.run(["cp", host.layout.etcdData.appending("member/snap/db").string, file.string])
+            try await host.tools.run(["sync", file.string])
         }
     }
 
-    private func keep(_ label: String, _ write: (String) async throws(MachineFailure) -> Void)
-        async throws(MachineFailure) -> String
+    private func keep(_ label: String, _ write: (FilePath) async throws(MachineFailure) -> Void)
+        async throws(MachineFailure) -> FilePath
     {
         let folder = host.layout.snapshots
         try OwnedFile.folder(folder, for: .owner)
         let time = host.time.wallTime.iso8601().prefix(19).filter { $0 != ":" }
         let new = "\(time)Z-\(label).db"
         try await host.withScratch { scratch throws(MachineFailure) in
-            try await write(scratch + "/snapshot")
+            try await write(scratch.appending("snapshot"))
             try MachineFailure.catching {
-                try DurableFile.move(scratch + "/snapshot", to: "\(folder)/\(new)")
+                try DurableFile.move(scratch.appending("snapshot"), to: folder.appending(new))
             }
         }
         let names = try MachineFailure.catching { try FileReading.names(in: folder) }
         // If the clock is behind, the new snapshot sorts first.
         for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.kept) where name != new {
-            try OwnedFile.remove("\(folder)/\(name)")
+            try OwnedFile.remove(folder.appending(name))
         }
-        return "\(folder)/\(new)"
+        return folder.appending(new)
     }
 }

@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct EtcdUpgradePath: Sendable, Equatable {
     /// The version that this node's member runs.
@@ -48,7 +49,7 @@ struct EtcdUpgradePath: Sendable, Equatable {
 
 // The maintenance service records the versions, so that a reboot cannot perform an upgrade that the service has refused.
 extension EtcdUpgradePath {
-    static func file(_ layout: Layout) -> String { layout.etcdConfiguration + "/versions.json" }
+    static func file(_ layout: Layout) -> FilePath { layout.etcdConfiguration.appending("versions.json") }
 
     static func recorded(_ layout: Layout) -> EtcdUpgradePath? {
         let json = try? JSON.parse(try FileReading.bytes(file(layout)))

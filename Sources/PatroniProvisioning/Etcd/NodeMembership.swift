@@ -4,6 +4,7 @@ import Logging
 import PatroniDCS
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Maintains the ``EtcdMembership`` file. The agent checks that file before it uses etcd, so nothing depends on how soon the
 /// services are stopped.
@@ -11,7 +12,7 @@ struct NodeMembership: Sendable {
     let host: Host
     let machine: MachineRecord
 
-    var path: String { host.layout.root + EtcdMembership.path(scope: machine.scope) }
+    var path: FilePath { host.layout.root.appending(EtcdMembership.path(scope: machine.scope).components) }
     private var peerURL: String { host.layout.peerURL(machine.address) }
 
     /// Stores the identity of the local etcd member. Returns false if that member is down or has no leader.

@@ -1,6 +1,7 @@
 // The differences between Debian's packages and PGDG's packages for RHEL that `init` and `join` depend on.
 
 import PatroniPlatform
+import SystemPackage
 
 enum Distribution: Sendable {
     case debian, redHat
@@ -12,13 +13,13 @@ enum Distribution: Sendable {
     }
 
     /// The family of the system whose files are below `root`.
-    init(root: String = "") {
-        let hasDNF = FileReading.exists(root + "/usr/bin/dnf")
-        self = hasDNF && !FileReading.exists(root + "/usr/bin/apt-get") ? .redHat : .debian
+    init(root: FilePath = "/") {
+        let hasDNF = FileReading.exists(root.appending("usr/bin/dnf"))
+        self = hasDNF && !FileReading.exists(root.appending("usr/bin/apt-get")) ? .redHat : .debian
     }
 
     /// The home directory of the `postgres` user, and the parent of data directories.
-    var postgresHome: String { self == .debian ? "/var/lib/postgresql" : "/var/lib/pgsql" }
+    var postgresHome: FilePath { self == .debian ? "/var/lib/postgresql" : "/var/lib/pgsql" }
 
     /// The advice that ends a message about missing programs.
     func hint(toInstall package: Package) -> String {

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 
 struct Host: Sendable {
     var layout = Layout()
@@ -36,7 +37,7 @@ struct Host: Sendable {
     }
 
     /// Runs `body` with an empty folder that only root reads.
-    func withScratch<Value>(_ body: (String) async throws(MachineFailure) -> Value) async throws(MachineFailure)
+    func withScratch<Value>(_ body: (FilePath) async throws(MachineFailure) -> Value) async throws(MachineFailure)
         -> Value
     {
         try OwnedFile.remove(layout.scratch)

@@ -1,17 +1,18 @@
 // Where a machine that `init` or `join` has set up keeps its files, and on which ports it listens.
 
 import PatroniClusterModel
+import SystemPackage
 
 /// The units in deploy/systemd name the same paths.
 struct Layout: Sendable {
     /// Empty on a real machine.
-    var root = ""
+    var root: FilePath = "/"
     var ports = Ports()
     /// The accounts of the two servers.
     var postgres = "postgres"
     var etcd = "etcd"
     /// Replaces the shared scratch directory in a process that does not hold the node's lock.
-    var privateScratch: String?
+    var privateScratch: FilePath?
 
     struct Ports: Sendable {
         var restAPI = 8008
@@ -21,38 +22,38 @@ struct Layout: Sendable {
     }
 
     // Readable for the agent.
-    var configuration: String { root + "/etc/patroni" }
-    var memberFile: String { configuration + "/patroni.yml" }
+    var configuration: FilePath { root.appending("etc/patroni") }
+    var memberFile: FilePath { configuration.appending("patroni.yml") }
     /// Its name sorts behind the member's file, so its list of etcd's servers counts.
-    var storeFile: String { configuration + "/store.yml" }
-    var certificates: String { configuration + "/tls" }
-    var authority: String { certificates + "/ca.crt" }
+    var storeFile: FilePath { configuration.appending("store.yml") }
+    var certificates: FilePath { configuration.appending("tls") }
+    var authority: FilePath { certificates.appending("ca.crt") }
     /// Certificate and key share a file, so that one rename replaces both.
-    var memberIdentity: String { certificates + "/member.pem" }
+    var memberIdentity: FilePath { certificates.appending("member.pem") }
 
     // Readable for etcd, which must not see the passwords above.
-    var etcdConfiguration: String { root + "/etc/patroni-etcd" }
-    var etcdSettings: String { etcdConfiguration + "/etcd.conf" }
-    var etcdAuthority: String { etcdConfiguration + "/ca.crt" }
-    var etcdIdentity: String { etcdConfiguration + "/etcd.pem" }
+    var etcdConfiguration: FilePath { root.appending("etc/patroni-etcd") }
+    var etcdSettings: FilePath { etcdConfiguration.appending("etcd.conf") }
+    var etcdAuthority: FilePath { etcdConfiguration.appending("ca.crt") }
+    var etcdIdentity: FilePath { etcdConfiguration.appending("etcd.pem") }
     /// systemd deletes this directory whenever etcd stops.
-    var etcdRuntime: String { root + "/run/patroni-etcd" }
+    var etcdRuntime: FilePath { root.appending("run/patroni-etcd") }
     /// Settings for a single start of etcd.
-    var etcdOnce: String { etcdRuntime + "/once.conf" }
+    var etcdOnce: FilePath { etcdRuntime.appending("once.conf") }
 
-    var state: String { root + "/var/lib/patroni" }
-    var record: String { state + "/machine.json" }
-    var authorityKey: String { state + "/ca.key" }
-    var tokens: String { state + "/tokens.json" }
-    var etcdData: String { state + "/etcd" }
-    var snapshots: String { state + "/snapshots" }
-    var scratch: String { privateScratch ?? state + "/scratch" }
+    var state: FilePath { root.appending("var/lib/patroni") }
+    var record: FilePath { state.appending("machine.json") }
+    var authorityKey: FilePath { state.appending("ca.key") }
+    var tokens: FilePath { state.appending("tokens.json") }
+    var etcdData: FilePath { state.appending("etcd") }
+    var snapshots: FilePath { state.appending("snapshots") }
+    var scratch: FilePath { privateScratch ?? state.appending("scratch") }
 
     /// The join service's only writable directory.
-    var joinRuntime: String { root + "/run/patroni-door" }
+    var joinRuntime: FilePath { root.appending("run/patroni-door") }
 
-    var lock: String { root + "/run/patroni-machine.lock" }
-    var toolsLock: String { root + "/run/patroni-tools.lock" }
+    var lock: FilePath { root.appending("run/patroni-machine.lock") }
+    var toolsLock: FilePath { root.appending("run/patroni-tools.lock") }
 
     func clientURL(_ address: String) -> String { "https://\(Endpoint(host: address, port: ports.etcdClients))" }
     func peerURL(_ address: String) -> String { "https://\(Endpoint(host: address, port: ports.etcdPeers))" }

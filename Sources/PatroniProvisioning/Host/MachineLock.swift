@@ -2,14 +2,15 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 
 /// Held until it is released or the process ends.
 final class MachineLock: Sendable {
     private let descriptor: Int32
 
     /// Nil: another process holds it.
-    init?(_ path: String) {
-        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+    init?(_ path: FilePath) {
+        let descriptor = open(path.string, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { return nil }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             close(descriptor)
@@ -38,6 +39,6 @@ final class MachineLock: Sendable {
             }
         }
         try OwnedFile.remove(layout.scratch)
-        return (lock, Tools(prefix: ["flock", "--shared", layout.toolsLock]))
+        return (lock, Tools(prefix: ["flock", "--shared", layout.toolsLock.string]))
     }
 }

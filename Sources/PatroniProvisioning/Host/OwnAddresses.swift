@@ -4,6 +4,7 @@ import Glibc
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct OwnAddresses: Sendable {
     /// Without loopback and link-local addresses.

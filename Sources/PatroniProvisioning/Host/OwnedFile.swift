@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 
 enum OwnedFile {
     /// Who may read a file besides its owner, which is this process's user.
@@ -12,16 +13,16 @@ enum OwnedFile {
     }
 
     /// The temporary name is always the same, so a repeated command takes away what a killed one has left.
-    static func write(_ path: String, _ text: String, for readers: Readers) throws(MachineFailure) {
+    static func write(_ path: FilePath, _ text: String, for readers: Readers) throws(MachineFailure) {
         let (mode, group) = try permissions(for: readers)
         try MachineFailure.catching {
             try AtomicFile.write(path, text, mode: mode & 0o666, policy: .restartable(group: group))
         }
     }
 
-    static func folder(_ path: String, for readers: Readers) throws(MachineFailure) {
+    static func folder(_ path: FilePath, for readers: Readers) throws(MachineFailure) {
         try MachineFailure.catching { try FileTree.create(path, mode: 0o755) }
-        let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let descriptor = open(path.string, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure("open", path) }
         defer { close(descriptor) }
         let (mode, group) = try permissions(for: readers)
@@ -30,24 +31,24 @@ enum OwnedFile {
     }
 
     /// A folder that `user` owns.
-    static func folder(_ path: String, of user: String, mode: mode_t) throws(MachineFailure) {
+    static func folder(_ path: FilePath, of user: String, mode: mode_t) throws(MachineFailure) {
         try MachineFailure.catching { try FileTree.create(path, mode: 0o755) }
         let account = try account(user)
-        guard chmod(path, mode) == 0, lchown(path, account.user, account.group) == 0 else {
+        guard chmod(path.string, mode) == 0, lchown(path.string, account.user, account.group) == 0 else {
             throw failure("hand over", path)
         }
     }
 
-    static func read(_ path: String) throws(MachineFailure) -> String {
+    static func read(_ path: FilePath) throws(MachineFailure) -> String {
         try MachineFailure.catching { try FileReading.text(path) }
     }
 
-    static func remove(_ paths: String...) throws(MachineFailure) {
+    static func remove(_ paths: FilePath...) throws(MachineFailure) {
         for path in paths { try MachineFailure.catching { try FileTree.remove(path) } }
     }
 
     /// A path that is missing is empty; one that can't be listed is not.
-    static func isEmpty(_ folder: String) -> Bool {
+    static func isEmpty(_ folder: FilePath) -> Bool {
         !FileReading.exists(folder) || (try? FileReading.names(in: folder))?.isEmpty == true
     }
 
@@ -67,7 +68,7 @@ enum OwnedFile {
         return (entry.pw_uid, entry.pw_gid)
     }
 
-    private static func failure(_ operation: String, _ path: String) -> MachineFailure {
+    private static func failure(_ operation: String, _ path: FilePath) -> MachineFailure {
         MachineFailure("\(FileError(operation, path, Errno.last))")
     }
 }

@@ -1,6 +1,7 @@
 // The machine's services, as systemd runs them.
 
 import PatroniPlatform
+import SystemPackage
 
 struct Services: Sendable {
     static let agent = "patroni.service"

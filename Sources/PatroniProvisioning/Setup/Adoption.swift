@@ -36,7 +36,7 @@ struct Adoption: Sendable {
             throw MachineFailure("the agent needs the role names \(roles), and this server uses one: rename or drop it")
         }
         let program = FileReading.link("/proc/self/exe") ?? "patroni"
-        let text = try await sql.host.asPostgres.run([program, "--generate-config", "--dsn", sql.login()])
+        let text = try await sql.host.asPostgres.run([program.string, "--generate-config", "--dsn", sql.login()])
         slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
         draft = try MachineFailure.catching { try YAML.parse(text) }
@@ -53,20 +53,20 @@ struct Adoption: Sendable {
     var supersededFiles: [String: String] {
         var files: [String: String] = [:]
         for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
-            files[name] = try? FileReading.text(FilePath(dataDirectory).appending(name).string)
+            files[name] = try? FileReading.text(dataDirectory.appending(name))
         }
         return files
     }
 
     /// The agent starts the server as a standby and promotes it, which resets unlogged relations. Each has an init fork.
     func hasUnloggedRelations(_ tools: Tools) async throws(MachineFailure) -> Bool {
-        let directories = ["base", "pg_tblspc"].map { FilePath(dataDirectory).appending($0).string }
+        let directories = ["base", "pg_tblspc"].map { dataDirectory.appending($0).string }
         let search = ["-ignore_readdir_race", "-name", "*_init", "-print", "-quit"]
         return try await !tools.run(["find", "-L"] + directories + search).isEmpty
     }
 
-    var dataDirectory: String { draft["postgresql"]?["data_dir"]?.string ?? "" }
-    var programs: String { draft["postgresql"]?["bin_dir"]?.string ?? "" }
+    var dataDirectory: FilePath { FilePath(draft["postgresql"]?["data_dir"]?.string ?? "") }
+    var programs: FilePath { FilePath(draft["postgresql"]?["bin_dir"]?.string ?? "") }
 
     /// Puts the server's parameters and rules in the place of a new cluster's.
     func apply(to tree: inout JSONObject) {

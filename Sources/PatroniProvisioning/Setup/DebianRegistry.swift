@@ -7,11 +7,11 @@ import SystemPackage
 struct DebianRegistry: Sendable {
     let host: Host
 
-    private var etc: FilePath { FilePath(host.layout.root + "/etc") }
+    private var etc: FilePath { host.layout.root.appending("etc") }
 
     /// Afterwards Debian's tools can neither start, upgrade nor drop `dataDirectory`. Returns the clusters that were registered.
     @discardableResult
-    func unregister(_ dataDirectory: String) async throws(MachineFailure) -> [DebianCluster] {
+    func unregister(_ dataDirectory: FilePath) async throws(MachineFailure) -> [DebianCluster] {
         let clusters = await clusters(owning: dataDirectory)
         if clusters.isEmpty { return [] }
         // Installing the package again would create a cluster "main" on the existing data directory.
@@ -20,7 +20,7 @@ struct DebianRegistry: Sendable {
         try write(
             "apt/apt.conf.d/02autoremove-patroni", "APT::NeverAutoRemove { \"^postgresql-[0-9]+\"; };\n", comment: "//")
         for cluster in clusters {
-            let file = cluster.configurationFile.string
+            let file = cluster.configurationFile
             try await Self.setAside(file, host.tools)
             host.say(
                 "unregistered Debian's cluster \(cluster.version)/\(cluster.name): \"\(file)\" now has the suffix "
@@ -29,21 +29,21 @@ struct DebianRegistry: Sendable {
         return clusters
     }
 
-    func clusters(owning dataDirectory: String) async -> [DebianCluster] {
+    func clusters(owning dataDirectory: FilePath) async -> [DebianCluster] {
         await DebianCluster.owning(dataDirectory, root: etc.appending("postgresql"))
     }
 
     static let suffix = ".adopted"
 
     /// Renames a configuration file that is no longer used. No earlier file is overwritten.
-    static func setAside(_ file: String, _ tools: Tools) async throws(MachineFailure) {
-        try await tools.run(["mv", "--backup=numbered", "-T", "--", file, file + suffix])
-        try MachineFailure.catching { try DurableFile.syncDirectory(DurableFile.directory(of: file)) }
+    static func setAside(_ file: FilePath, _ tools: Tools) async throws(MachineFailure) {
+        try await tools.run(["mv", "--backup=numbered", "-T", "--", file.string, file.string + suffix])
+        try MachineFailure.catching { try DurableFile.syncDirectory(file.parent) }
     }
 
     private func write(_ name: String, _ text: String, comment: String) throws(MachineFailure) {
         let path = etc.appending(name)
-        try MachineFailure.catching { try FileTree.create(path.removingLastComponent().string, mode: 0o755) }
-        try OwnedFile.write(path.string, "\(comment) patroni manages PostgreSQL on this node.\n" + text, for: .all)
+        try MachineFailure.catching { try FileTree.create(path.removingLastComponent(), mode: 0o755) }
+        try OwnedFile.write(path, "\(comment) patroni manages PostgreSQL on this node.\n" + text, for: .all)
     }
 }

@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct Departure {
     let host: Host
@@ -45,7 +46,7 @@ struct Departure {
             if let advice = EtcdSurvey.advice(voters: rest.voters.count) { host.say(advice) }
         }
         let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string
-            .flatMap { OwnedFile.isEmpty($0) ? nil : $0 }
+            .flatMap { OwnedFile.isEmpty(FilePath($0)) ? nil : $0 }
         if let unfinished = machine.plan?.postgres("data_dir"), machine.role == .founder, machine.plan?.adopts == false
         {
             try await host.asPostgres.run(["rm", "-rf", "--", unfinished + ".unfinished"])
@@ -53,15 +54,18 @@ struct Departure {
         machine.stage = .leaving
         try machine.write(layout)
         try await host.services.switchOff(Services.etcd)
-        if alone, FileReading.exists(layout.etcdData + "/member/snap/db") {
+        if alone, FileReading.exists(layout.etcdData.appending("member/snap/db")) {
             try await EtcdSnapshots(host: host).copyOwn(before: "leave")
         }
         if hasAgent {
-            try MachineFailure.catching { try DurableFile.move(layout.memberFile, to: layout.memberFile + ".left") }
+            try MachineFailure.catching {
+                try DurableFile.move(layout.memberFile, to: layout.memberFile.appendingSuffix(".left"))
+            }
         }
         try OwnedFile.remove(
             layout.etcdData, layout.etcdConfiguration, layout.storeFile, layout.certificates, layout.authorityKey,
-            layout.tokens, EtcdReport.path(scope: machine.scope), EtcdReport.metricsPath(scope: machine.scope),
+            layout.tokens, FilePath(EtcdReport.path(scope: machine.scope)),
+            FilePath(EtcdReport.metricsPath(scope: machine.scope)),
             NodeMembership(host: host, machine: machine).path, layout.record)
         host.say(
             "\(machine.name) has left \(machine.scope)." + (data.map { " PostgreSQL's data stay in \($0)." } ?? ""))

@@ -9,24 +9,32 @@ struct FirstDatabase: Sendable {
     let host: Host
     let plan: SetupPlan
 
-    private var data: String { plan.postgres("data_dir") }
+    private var data: FilePath { FilePath(plan.postgres("data_dir")) }
 
     /// It is made beside its place and renamed, so no interruption leaves half a database there.
     func create() async throws(MachineFailure) {
         guard OwnedFile.isEmpty(data) else { return }
-        let (new, programs, postgres) = (data + ".unfinished", plan.postgres("bin_dir"), host.asPostgres)
+        let (new, programs, postgres) = (
+            data.appendingSuffix(".unfinished"), FilePath(plan.postgres("bin_dir")), host.asPostgres
+        )
         let options = (plan.settings["bootstrap"]?["initdb"]?.array ?? []).flatMap { option in
             option.string.map { ["--\($0)"] }
                 ?? (option.object?.pairs ?? []).map { "--\($0.key)=\($0.value.string ?? "")" }
         }
-        try await postgres.run(["rm", "-rf", "--", new])
+        try await postgres.run(["rm", "-rf", "--", new.string])
         try await postgres.run(
-            [programs + "/initdb", "-D", new, "-U", "postgres", "--auth-local=peer", "--auth-host=scram-sha-256"]
+            [
+                programs.appending("initdb").string, "-D", new.string, "-U", "postgres", "--auth-local=peer",
+                "--auth-host=scram-sha-256",
+            ]
                 + options, within: .seconds(600))
         try await postgres.run(
-            [programs + "/postgres", "--single", "-D", new, "-c", "exit_on_error=on", "postgres"], input: roles)
-        try await postgres.run(["mv", "-T", "--", new, data])
-        try MachineFailure.catching { try DurableFile.syncDirectory(DurableFile.directory(of: data)) }
+            [
+                programs.appending("postgres").string, "--single", "-D", new.string, "-c", "exit_on_error=on",
+                "postgres",
+            ], input: roles)
+        try await postgres.run(["mv", "-T", "--", new.string, data.string])
+        try MachineFailure.catching { try DurableFile.syncDirectory(data.parent) }
     }
 
     /// For an adopted server, while it still runs under its old service.
@@ -40,7 +48,7 @@ struct FirstDatabase: Sendable {
     /// remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
     func addMissingFiles() async throws(MachineFailure) {
         for (name, planned) in plan.supersededFiles where !planned.isEmpty {
-            let file = FilePath(data).appending(name).string
+            let file = data.appending(name)
             guard let text = try? FileReading.text(file), !text.isEmpty else { continue }
             if text == planned {
                 try await DebianRegistry.setAside(file, host.asPostgres)
@@ -49,7 +57,7 @@ struct FirstDatabase: Sendable {
             }
         }
         let files = ["postgresql.conf", "postgresql.auto.conf", "pg_hba.conf", "pg_ident.conf"]
-        try await host.asPostgres.run(["touch", "-a", "--"] + files.map { FilePath(data).appending($0).string })
+        try await host.asPostgres.run(["touch", "-a", "--"] + files.map { data.appending($0).string })
     }
 
     /// One statement a line, as single-user mode wants it. Names and passwords are this program's own, and hold no quotes.

@@ -4,6 +4,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 struct Inspection: Sendable {
     let host: Host
@@ -32,7 +33,7 @@ struct Inspection: Sendable {
                     + (advice ? ", or use that etcd with --etcd" : ""))
         }
         guard machine.role != .witness, !plan.adopts else { return }
-        try await checkDataDirectory(plan.postgres("data_dir"))
+        try await checkDataDirectory(FilePath(plan.postgres("data_dir")))
         plan.resident = try await resident(on: plan.port, machine)
     }
 
@@ -43,14 +44,14 @@ struct Inspection: Sendable {
     }
 
     /// The folder of PostgreSQL's programs: of this major version, or else of the newest.
-    func programs(version: Int?, given: String?, hint: String? = nil) async throws(MachineFailure) -> String {
-        let usual = version.map { ["/usr/lib/postgresql/\($0)/bin", "/usr/pgsql-\($0)/bin"] } ?? []
-        let inPath = Machine.findProgram("initdb").map(DurableFile.directory(of:))
+    func programs(version: Int?, given: String?, hint: FilePath? = nil) async throws(MachineFailure) -> FilePath {
+        let usual = version.map { [FilePath("/usr/lib/postgresql/\($0)/bin"), FilePath("/usr/pgsql-\($0)/bin")] } ?? []
+        let inPath = Machine.findProgram("initdb")?.parent
         let newest = ServerPrograms.installedFolder().flatMap { $0.isEmpty ? inPath : $0 }
-        for folder in given.map({ [$0] }) ?? usual + [hint, newest].compactMap(\.self) {
+        for folder in given.map({ [FilePath($0)] }) ?? usual + [hint, newest].compactMap(\.self) {
             var programs = PostgresPrograms(binDirectory: folder)
             programs.prefix = host.asPostgres.prefix
-            guard FileReading.exists(folder + "/initdb"),
+            guard FileReading.exists(folder.appending("initdb")),
                 let found = await programs.majorVersion(by: host.time.now + .seconds(10)), found == version ?? found
             else { continue }
             if let obstacle = OldestVersion.obstacle(found) { throw MachineFailure(obstacle) }
@@ -76,17 +77,17 @@ struct Inspection: Sendable {
         }
     }
 
-    private func checkDataDirectory(_ data: String) async throws(MachineFailure) {
-        for folder in [data, data + ".unfinished"] where !OwnedFile.isEmpty(folder) {
+    private func checkDataDirectory(_ data: FilePath) async throws(MachineFailure) {
+        for folder in [data, data.appendingSuffix(".unfinished")] where !OwnedFile.isEmpty(folder) {
             throw MachineFailure(
                 "\(folder) is not empty, and stays as it is: name another folder with --data-dir, or move it away")
         }
-        let parent = DurableFile.directory(of: data)
+        let parent = data.parent
         if FileStamp.areOnOneDisk(data, parent) == false || FileReading.link(data) != nil {
             throw MachineFailure("\(data) is a mount point or a link: name a folder below it with --data-dir")
         }
         // The agent keeps its flight record beside the data directory.
-        if FileReading.exists(parent), try await !host.asPostgres.succeeds(["test", "-w", parent]) {
+        if FileReading.exists(parent), try await !host.asPostgres.succeeds(["test", "-w", parent.string]) {
             throw MachineFailure(
                 "the user postgres can't write to \(parent): hand it over with chown, or name a folder below a new one "
                     + "with --data-dir")

@@ -9,6 +9,7 @@ import PatroniMembers
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 struct LocalMember: Sendable {
     let settings: JSONObject
@@ -18,7 +19,7 @@ struct LocalMember: Sendable {
 
     /// From the files as they are now.
     init(_ host: Host) throws(MachineFailure) {
-        let loader = ConfigurationLoader(path: host.layout.configuration, environment: [:])
+        let loader = ConfigurationLoader(path: host.layout.configuration.string, environment: [:])
         try self.init(try MachineFailure.catching { try loader.load().values }, time: host.time)
     }
 

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
+import SystemPackage
 
 struct MemberSettings: Sendable {
     let layout: Layout
@@ -11,8 +12,8 @@ struct MemberSettings: Sendable {
 
     /// What differs from machine to machine.
     struct Database: Sendable {
-        var dataDirectory: String
-        var programs: String
+        var dataDirectory: FilePath
+        var programs: FilePath
         var port: Int
     }
 
@@ -67,7 +68,7 @@ struct MemberSettings: Sendable {
         }
         if invitation.etcdMembers.isEmpty {
             for (path, name) in Self.storeFiles(in: theirs) {
-                tree.set(.string("\(layout.certificates)/\(name)"), at: path[...])
+                tree.set(.string(layout.certificates.appending(name).string), at: path[...])
             }
         } else {
             tree.apply(patch: ownEtcd(invitation.etcdMembers.compactMap(\.clientURL) + [layout.clientURL(address)]))
@@ -93,17 +94,18 @@ struct MemberSettings: Sendable {
 
     private func ownEtcd(_ urls: [String]) -> JSONObject {
         let hosts = Set(urls).sorted().map { String($0.trimmingPrefix("https://")) }
-        let identity = JSON.string(layout.memberIdentity)
+        let identity = JSON.string(layout.memberIdentity.string)
         return [
             "etcd3": [
-                "hosts": JSON(words: hosts), "protocol": "https", "cacert": .string(layout.authority), "cert": identity,
+                "hosts": JSON(words: hosts), "protocol": "https", "cacert": .string(layout.authority.string),
+                "cert": identity,
                 "key": identity,
             ]
         ]
     }
 
     private func own(_ database: Database) -> JSONObject {
-        let identity = JSON.string(layout.memberIdentity)
+        let identity = JSON.string(layout.memberIdentity.string)
         return [
             "name": .string(name),
             "restapi": [
@@ -111,11 +113,11 @@ struct MemberSettings: Sendable {
                 "connect_address": .string("\(Endpoint(host: address, port: layout.ports.restAPI))"),
                 "certfile": identity,
             ],
-            "ctl": ["cacert": .string(layout.authority), "certfile": identity],
+            "ctl": ["cacert": .string(layout.authority.string), "certfile": identity],
             "postgresql": [
                 "listen": .string("*:\(database.port)"),
                 "connect_address": .string("\(Endpoint(host: address, port: database.port))"),
-                "data_dir": .string(database.dataDirectory), "bin_dir": .string(database.programs),
+                "data_dir": .string(database.dataDirectory.string), "bin_dir": .string(database.programs.string),
                 "parameters": ["ssl": "on", "ssl_cert_file": identity, "ssl_key_file": identity],
             ],
         ]

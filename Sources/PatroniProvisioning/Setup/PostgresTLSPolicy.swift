@@ -2,6 +2,7 @@
 
 import PatroniConfiguration
 import PatroniSupport
+import SystemPackage
 
 /// Only `init` applies this policy. A node that joins copies the settings of an existing member.
 struct PostgresTLSPolicy: Sendable {
@@ -13,8 +14,8 @@ struct PostgresTLSPolicy: Sendable {
         let superuser = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"
         var rules = ["hostnossl all \(superuser) all reject"]
         let verification: JSON
-        if postgres?["parameters"]?["ssl_cert_file"]?.string == layout.memberIdentity {
-            verification = ["sslmode": "verify-full", "sslrootcert": .string(layout.authority)]
+        if postgres?["parameters"]?["ssl_cert_file"]?.string == layout.memberIdentity.string {
+            verification = ["sslmode": "verify-full", "sslrootcert": .string(layout.authority.string)]
             // libpq does not use TLS on a socket, so a bad certificate cannot lock the agent out of its own server.
             settings.set(.bool(true), at: ["postgresql", "use_unix_socket"])
             if isAdopted {

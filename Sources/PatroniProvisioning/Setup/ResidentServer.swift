@@ -6,22 +6,26 @@ import PatroniSupport
 import SystemPackage
 
 struct ResidentServer: Sendable, Equatable {
-    var dataDirectory: String
+    var dataDirectory: FilePath
     /// The service that runs it.
     var unit: String?
     /// Debian's `start.conf`, which says whether it starts with the machine.
-    var startFile: String?
+    var startFile: FilePath?
 
-    init(dataDirectory: String, unit: String? = nil, startFile: String? = nil) {
+    init(dataDirectory: FilePath, unit: String? = nil, startFile: FilePath? = nil) {
         (self.dataDirectory, self.unit, self.startFile) = (dataDirectory, unit, startFile)
     }
 
     init?(_ json: JSON?) {
         guard let data = json?["data"]?.string else { return nil }
-        self.init(dataDirectory: data, unit: json?["unit"]?.string, startFile: json?["start_file"]?.string)
+        self.init(
+            dataDirectory: FilePath(data), unit: json?["unit"]?.string,
+            startFile: json?["start_file"]?.string.map { FilePath($0) })
     }
 
-    var json: JSON { ["data": .string(dataDirectory), "unit": JSON(unit), "start_file": JSON(startFile)] }
+    var json: JSON {
+        ["data": .string(dataDirectory.string), "unit": JSON(unit), "start_file": JSON(startFile?.string)]
+    }
 
     /// One of Debian's clusters that has this port now, or will want it at the next boot.
     static func debian(on port: Int, _ host: Host) async throws(MachineFailure) -> ResidentServer? {
@@ -30,20 +34,21 @@ struct ResidentServer: Sendable, Equatable {
             // Version, name, port, status, owner, data directory, log.
             let row = line.split(separator: " ")
             guard row.count >= 6, Int(row[2]) == port else { continue }
-            let startFile = "/etc/postgresql/\(row[0])/\(row[1])/start.conf"
+            let startFile = FilePath("/etc/postgresql/\(row[0])/\(row[1])/start.conf")
             let lines = ((try? FileReading.text(startFile)) ?? "auto").split(separator: "\n")
             guard row[3].hasPrefix("online") || lines.contains(where: { $0.hasPrefix("auto") }) else { continue }
             return ResidentServer(
-                dataDirectory: String(row[5]), unit: "postgresql@\(row[0])-\(row[1]).service", startFile: startFile)
+                dataDirectory: FilePath(String(row[5])), unit: "postgresql@\(row[0])-\(row[1]).service",
+                startFile: startFile)
         }
         return nil
     }
 
     /// A server that Debian's tools don't know. A service counts as its own only if it is named after PostgreSQL: a server
     /// started by hand lives in the service of a login.
-    static func other(in dataDirectory: String) -> ResidentServer {
-        let pid = (try? FileReading.text(dataDirectory + "/postmaster.pid"))?.prefix(while: \.isNumber) ?? ""
-        let groups = (try? FileReading.text("/proc/\(pid)/cgroup")) ?? ""
+    static func other(in dataDirectory: FilePath) -> ResidentServer {
+        let pid = (try? FileReading.text(dataDirectory.appending("postmaster.pid")))?.prefix(while: \.isNumber) ?? ""
+        let groups = (try? FileReading.text(FilePath("/proc/\(pid)/cgroup"))) ?? ""
         let unit = groups.split { $0 == "/" || $0 == "\n" }.last { $0.hasSuffix(".service") && $0.contains("postgres") }
         return ResidentServer(dataDirectory: dataDirectory, unit: unit.map(String.init))
     }
@@ -53,7 +58,7 @@ struct ResidentServer: Sendable, Equatable {
     /// Debian's service passes these variables to the server, for example as credentials for `archive_command`.
     func requireEmptyEnvironment() throws(MachineFailure) {
         guard let startFile else { return }
-        let file = FilePath(startFile).removingLastComponent().appending("environment").string
+        let file = startFile.removingLastComponent().appending("environment")
         let lines = ((try? FileReading.text(file)) ?? "").split(whereSeparator: \.isNewline)
         guard lines.contains(where: { $0.prefix { $0 != "#" }.contains("=") }) else { return }
         throw MachineFailure(
@@ -75,7 +80,8 @@ struct ResidentServer: Sendable, Equatable {
         }
         guard let programs = ServerPrograms.folder(ofServerIn: dataDirectory) else { return }
         try await host.asPostgres.run(
-            [programs + "/pg_ctl", "stop", "-D", dataDirectory, "-m", "fast", "-t", "900"], within: .seconds(910))
+            [programs.appending("pg_ctl").string, "stop", "-D", dataDirectory.string, "-m", "fast", "-t", "900"],
+            within: .seconds(910))
     }
 }
 

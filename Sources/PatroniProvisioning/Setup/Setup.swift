@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct Setup {
     let host: Host
@@ -47,7 +48,7 @@ struct Setup {
         if machine.role != .witness {
             let postgres = try LocalMember(host).settings["postgresql"]
             if let data = postgres?["data_dir"]?.string, postgres?["config_dir"] == nil {
-                try await DebianRegistry(host: host).unregister(data)
+                try await DebianRegistry(host: host).unregister(FilePath(data))
             }
             try await host.services.switchOn(Services.agent)
             host.say("\(machine.name) \(try await LocalMember(host).waitUntilInService(say: host.say))")
@@ -67,7 +68,7 @@ struct Setup {
         case .database:
             guard machine.role != .witness else { return }
             try await plan.resident?.retire(host)
-            let parent = DurableFile.directory(of: plan.postgres("data_dir"))
+            let parent = FilePath(plan.postgres("data_dir")).parent
             if !FileReading.exists(parent) { try OwnedFile.folder(parent, of: layout.postgres, mode: 0o755) }
             if plan.adopts {
                 try await database.addMissingFiles()
@@ -94,7 +95,7 @@ struct Setup {
             if name == SetupPlan.authorityKey {
                 try OwnedFile.write(layout.authorityKey, text, for: .owner)
             } else {
-                try OwnedFile.write("\(layout.certificates)/\(DurableFile.name(of: name))", text, for: agent)
+                try OwnedFile.write(layout.certificates.appending(FilePath(name).fileName), text, for: agent)
             }
         }
         if machine.runsEtcd {

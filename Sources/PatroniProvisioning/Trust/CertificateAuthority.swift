@@ -3,6 +3,7 @@
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The clock is not trusted. A certificate starts when the CA certificate does, and never expires before the one that it
 /// replaces. Every peer that accepted the old certificate therefore accepts the new one, whatever any clock shows.
@@ -80,21 +81,21 @@ struct CertificateAuthority: Sendable {
                 "index": "", "openssl.cnf": Self.settings(in: folder, extensions), "request": request,
                 "key": ownKey ?? "",
             ]
-            for (name, text) in files { try OwnedFile.write("\(folder)/\(name)", text, for: .owner) }
+            for (name, text) in files { try OwnedFile.write(folder.appending(name), text, for: .owner) }
             let signer =
                 ownKey == nil
-                ? ["-cert", layout.authority, "-keyfile", layout.authorityKey]
-                : ["-selfsign", "-keyfile", folder + "/key"]
+                ? ["-cert", layout.authority.string, "-keyfile", layout.authorityKey.string]
+                : ["-selfsign", "-keyfile", folder.appending("key").string]
             return try await host.tools.run(
                 [
-                    "openssl", "ca", "-config", folder + "/openssl.cnf", "-batch", "-notext", "-in",
-                    folder + "/request",
+                    "openssl", "ca", "-config", folder.appending("openssl.cnf").string, "-batch", "-notext", "-in",
+                    folder.appending("request").string,
                     "-subj", subject, "-startdate", Self.date(period.start), "-enddate", Self.date(period.end),
                 ] + signer)
         }
     }
 
-    private static func settings(in folder: String, _ extensions: String) -> String {
+    private static func settings(in folder: FilePath, _ extensions: String) -> String {
         """
         [ca]
         default_ca = cluster

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct Invitation: Sendable, Equatable {
     var scope: String
@@ -34,10 +35,10 @@ struct Invitation: Sendable, Equatable {
         files[SetupPlan.authorityKey] = try OwnedFile.read(host.layout.authorityKey)
         settings = member.settings
         for (path, name) in MemberSettings.storeFiles(in: settings) where !machine.runsEtcd {
-            files[name] = try OwnedFile.read(settings.value(at: path[...])?.string ?? "")
+            files[name] = try OwnedFile.read(FilePath(settings.value(at: path[...])?.string ?? ""))
         }
-        let data = settings["postgresql"]?["data_dir"]?.string ?? ""
-        postgresVersion = Int(try OwnedFile.read(data + "/PG_VERSION").filter(\.isNumber))
+        let data = FilePath(settings["postgresql"]?["data_dir"]?.string ?? "")
+        postgresVersion = Int(try OwnedFile.read(data.appending("PG_VERSION")).filter(\.isNumber))
     }
 
     init?(_ json: JSON?) {

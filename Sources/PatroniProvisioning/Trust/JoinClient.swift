@@ -43,7 +43,7 @@ struct JoinClient: Sendable {
         guard let identity = await request.identity(with: response.text, host.tools) else {
             throw MachineFailure("\(door) did not return a certificate for this node's key")
         }
-        plan.files[DurableFile.name(of: host.layout.memberIdentity)] = identity
+        plan.files[host.layout.memberIdentity.fileName] = identity
         var certified = witness
         certified.stage = .settingUp(plan)
         return certified

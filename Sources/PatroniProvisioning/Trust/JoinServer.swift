@@ -7,6 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 /// `GET /authority` requires a token's name. `GET /invitation` and `POST /certificate` require its secret. Any other request gets
 /// an empty 403, or 429 while its address is rate-limited.
@@ -28,7 +29,7 @@ final class JoinServer: RequestHandler {
     func serve(at address: String, opened: @Sendable () -> Void) async throws(MachineFailure) {
         if await tokens().isEmpty { return opened() }
         // The node's certificate would prove nothing, because the postgres and etcd users of every node can read one.
-        let identity = host.layout.joinRuntime + "/service.pem"
+        let identity = host.layout.joinRuntime.appending("service.pem")
         try OwnedFile.folder(host.layout.joinRuntime, for: .owner)
         try OwnedFile.write(
             identity, try await authority().identity(for: .joinService, replacing: ownExpiry), for: .owner)
@@ -89,7 +90,7 @@ final class JoinServer: RequestHandler {
     private func authority() -> CertificateAuthority {
         var host = host
         host.layout.privateScratch =
-            "\(host.layout.joinRuntime)/scratch-\(signatures.add(1, ordering: .relaxed).newValue)"
+            host.layout.joinRuntime.appending("scratch-\(signatures.add(1, ordering: .relaxed).newValue)")
         return CertificateAuthority(host: host)
     }
 

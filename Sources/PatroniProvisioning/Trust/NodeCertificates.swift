@@ -3,6 +3,7 @@
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct NodeCertificates: Sendable {
     /// A certificate is renewed this long before it expires, which leaves months to notice a failure.
@@ -13,7 +14,7 @@ struct NodeCertificates: Sendable {
     private var layout: Layout { host.layout }
     private var authority: CertificateAuthority { CertificateAuthority(host: host) }
 
-    private var files: [(path: String, user: String)] {
+    private var files: [(path: FilePath, user: String)] {
         [(layout.memberIdentity, layout.postgres)] + (node.runsEtcd ? [(layout.etcdIdentity, layout.etcd)] : [])
     }
 
@@ -63,7 +64,7 @@ struct NodeCertificates: Sendable {
     /// OpenSSL options that accept only the cluster's certificate for this name and address, regardless of the clock.
     static func verification(name: String, address: String, _ layout: Layout) -> [String] {
         [
-            "-CAfile", layout.authority, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose", "sslclient",
+            "-CAfile", layout.authority.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose", "sslclient",
             "-verify_hostname", name, "-verify_ip", address,
         ]
     }

@@ -3,6 +3,7 @@
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The witness's side. It signs the request with its current key, so no other client of etcd can obtain its certificate.
 struct WitnessRenewal {
@@ -27,7 +28,7 @@ struct WitnessRenewal {
             let signed = try await host.tools.run(
                 [
                     "openssl", "cms", "-sign", "-binary", "-nodetach", "-outform", "PEM", "-signer",
-                    host.layout.memberIdentity,
+                    host.layout.memberIdentity.string,
                 ],
                 input: request.text)
             self.pending = (request, signed, host.time.now)
@@ -90,11 +91,14 @@ struct WitnessSigner {
         let subject = try CertificateSubject(name: member.name, address: member.address)
         return try await host.withScratch { [host] scratch throws(MachineFailure) in
             let request = try await host.tools.run(
-                ["openssl", "cms", "-verify", "-binary", "-inform", "PEM", "-signer", scratch + "/signer"]
+                [
+                    "openssl", "cms", "-verify", "-binary", "-inform", "PEM", "-signer",
+                    scratch.appending("signer").string,
+                ]
                     + NodeCertificates.verification(name: member.name, address: member.address, host.layout),
                 input: signed)
             try await host.tools.run(["openssl", "req", "-config", "/dev/null", "-noout", "-verify"], input: request)
-            return (subject, request, CertificateLife(pem: try OwnedFile.read(scratch + "/signer"))?.end)
+            return (subject, request, CertificateLife(pem: try OwnedFile.read(scratch.appending("signer")))?.end)
         }
     }
 }

@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
+import SystemPackage
 
 /// Reading and checking a configuration costs more than a minute of simulated time.
 final class Blueprints {

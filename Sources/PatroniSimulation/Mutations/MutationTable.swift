@@ -1,23 +1,24 @@
 // The table in docs/simulator.md: the mistakes, and the seeds that have shown them.
 
 import PatroniPlatform
+import SystemPackage
 
 struct MutationTable {
     private static let begin = "<!-- mutations: written by make mutations -->\n"
     private static let end = "<!-- end of mutations -->"
 
     struct LostMarks: Error, CustomStringConvertible {
-        let path: String
+        let path: FilePath
         var description: String { "\(path) has lost the marks of its table of mutations" }
     }
 
-    private let path: String
+    private let path: FilePath
     private let before: Substring
     private let after: Substring
     /// Mutation → the seed that showed it.
     let seeds: [String: UInt64]
 
-    init(in path: String) throws {
+    init(in path: FilePath) throws {
         let text = try FileReading.text(path)
         guard let begin = text.firstRange(of: Self.begin), let end = text.firstRange(of: Self.end) else {
             throw LostMarks(path: path)

@@ -4,6 +4,7 @@ import ArgumentParser
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 
 struct MutationsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -27,8 +28,8 @@ struct MutationsCommand: ParsableCommand {
     }
 
     func run() throws {
-        let known = try known.map { try MutationTable(in: $0).seeds } ?? [:]
-        let table = try write.map { try MutationTable(in: $0) }
+        let known = try known.map { try MutationTable(in: FilePath($0)).seeds } ?? [:]
+        let table = try write.map { try MutationTable(in: FilePath($0)) }
         let end = budget.map { SystemTime().now + $0.duration }
         let mutations = (all ? Mutation.all : Mutation.noticed).filter { only.map($0.name.contains) ?? true }
         let work = MutationWork(mutations)

@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 struct SimulatedHost: AgentHost {
     let world: World
@@ -25,30 +26,30 @@ struct SimulatedHost: AgentHost {
     }
 
     func keep(
-        _ seal: Seal, of member: MemberName, in directory: String, by deadline: Moment, time: any TimeSource
+        _ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource
     ) async -> String? {
         await write { $0.seal = seal }
     }
 
-    func keptSeal(of member: MemberName, in directory: String) async -> Seal? {
+    func keptSeal(of member: MemberName, in directory: FilePath) async -> Seal? {
         world.members[world.lives[life].member].seal
     }
 
-    func noteOthers(in directory: String, by deadline: Moment, time: any TimeSource) async -> String? {
+    func noteOthers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String? {
         await write { $0.hasHadOthers = true }
     }
 
-    func hasHadOthers(in directory: String) async -> Bool { world.members[world.lives[life].member].hasHadOthers }
+    func hasHadOthers(in directory: FilePath) async -> Bool { world.members[world.lives[life].member].hasHadOthers }
 
     /// Writes down the lease for the next agent, on the member's own clock.
-    func keep(_ note: LeaseNote?, in directory: String, by deadline: Moment, time: any TimeSource) async -> Bool {
+    func keep(_ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool {
         let own = world.lives[life]
         if own.isDead || world.members[own.member].isDiskStalled { return false }
         world.members[own.member].leaseNote = note
         return true
     }
 
-    func keptLease(of member: MemberName, in directory: String) async -> LeaseNote? {
+    func keptLease(of member: MemberName, in directory: FilePath) async -> LeaseNote? {
         world.members[world.lives[life].member].leaseNote
     }
 

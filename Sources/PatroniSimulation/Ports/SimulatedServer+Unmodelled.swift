@@ -4,6 +4,7 @@ import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 
 extension SimulatedServer {
     func probeWrite(_ kind: WriteTrialKind, by deadline: Moment) async -> WriteReport? { nil }
@@ -41,8 +42,8 @@ extension SimulatedServer {
     func rollBackUpgrade() async throws(JobFailure) {}
     func recoverInterruptedUpgrade() async {}
     func analyze(by deadline: Moment) async throws(JobFailure) {}
-    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> String? { nil }
-    func useBinaries(in directory: String) async throws(JobFailure) {}
+    func findBinaries(_ request: UpgradeQuestion, by deadline: Moment) async throws(JobFailure) -> FilePath? { nil }
+    func useBinaries(in directory: FilePath) async throws(JobFailure) {}
     func cloneUpgradedCluster(
         from leader: Member, _ plan: MajorUpgrade, deletion: OldDataDeletion
     ) async throws(JobFailure) -> UpgradedCopy { throw Self.upgradeFailure }

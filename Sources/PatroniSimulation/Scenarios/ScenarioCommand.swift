@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import PatroniPlatform
+import SystemPackage
 
 struct ScenarioCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -10,7 +11,7 @@ struct ScenarioCommand: ParsableCommand {
     @Argument(help: "The file of the scenario.") var file: String
 
     func run() throws {
-        let scenario = try Scenario(try FileReading.text(file))
+        let scenario = try Scenario(try FileReading.text(FilePath(file)))
         Output.line(scenario.told())
     }
 }

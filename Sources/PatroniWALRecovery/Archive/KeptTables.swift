@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// Earlier versions write and read only `tables.json`. It does not show that a definition is the one at the fork, so its tables
 /// are used only for comments. All methods block.
@@ -14,20 +15,20 @@ struct KeptTables: Sendable {
 
     init(_ catalog: KeptCatalog) { self.catalog = catalog }
 
-    init(in folder: String) throws {
+    init(in folder: FilePath) throws {
         func read(_ name: String) throws -> JSON? {
-            guard FileReading.exists("\(folder)/\(name)") else { return nil }
-            return try JSON.parse(try FileReading.bytes("\(folder)/\(name)", limit: Self.sizeLimit))
+            guard FileReading.exists(folder.appending(name)) else { return nil }
+            return try JSON.parse(try FileReading.bytes(folder.appending(name), limit: Self.sizeLimit))
         }
         catalog = try read(Self.catalogFile)?.decoded(KeptCatalog.self) ?? KeptCatalog()
         for table in (try? read(Self.legacyFile))?["files"]?.array ?? [] { addLegacy(table) }
     }
 
     /// - Parameter keepsLegacy: Leaves an existing `tables.json` as it is.
-    func write(in folder: String, keepsLegacy: Bool = false) throws(FileError) {
-        if !keepsLegacy { try AtomicFile.write("\(folder)/\(Self.legacyFile)", legacy.text() + "\n") }
+    func write(in folder: FilePath, keepsLegacy: Bool = false) throws(FileError) {
+        if !keepsLegacy { try AtomicFile.write(folder.appending(Self.legacyFile), legacy.text() + "\n") }
         let json = (try? JSON(encoding: catalog)) ?? .null
-        try AtomicFile.write("\(folder)/\(Self.catalogFile)", json.text() + "\n")
+        try AtomicFile.write(folder.appending(Self.catalogFile), json.text() + "\n")
     }
 
     private mutating func addLegacy(_ table: JSON) {

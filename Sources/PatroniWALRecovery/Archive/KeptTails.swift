@@ -4,26 +4,27 @@ import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct KeptTails: Sendable {
     /// The first that can be written to is used.
-    let places: [String]
+    let places: [FilePath]
 
     static let record = "lost.json"
     private static let unfinished = ".unfinished"
 
     /// `wal`: where a link in the data directory leads to; the folder beside it may be writable where the other is not.
-    init(data: String, wal: String, directory: String?) {
+    init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
             places = [directory]
         } else {
             let other = FileReading.link(wal).flatMap { _ in FileReading.realPath(wal) }
-            places = [DurableFile.sibling(of: data, suffix: ".lost")] + (other.map { ["\($0).lost"] } ?? [])
+            places = [data.appendingSuffix(".lost")] + (other.map { [$0.appendingSuffix(".lost")] } ?? [])
         }
     }
 
     /// The newest first.
-    func all() -> [(folder: String, tail: LostTail)] {
+    func all() -> [(folder: FilePath, tail: LostTail)] {
         folders.compactMap { folder in Self.readRecord(in: folder).map { (folder, $0) } }.sorted {
             $0.tail.at > $1.tail.at
         }
@@ -32,7 +33,7 @@ struct KeptTails: Sendable {
     /// Unknown losses for the directories whose record is missing or damaged.
     func unreadable(member: MemberName) -> [LostTail] {
         folders.compactMap { folder in
-            let parts = DurableFile.name(of: folder).split(separator: "-")
+            let parts = folder.fileName.split(separator: "-")
             guard parts.count == 3, let timeline = UInt32(parts[1]), let fork = UInt64(parts[2], radix: 16),
                 Self.readRecord(in: folder) == nil
             else { return nil }
@@ -43,31 +44,31 @@ struct KeptTails: Sendable {
         }
     }
 
-    static func readRecord(in folder: String) -> LostTail? {
-        guard let bytes = try? FileReading.bytes("\(folder)/\(record)", limit: 64 << 20),
+    static func readRecord(in folder: FilePath) -> LostTail? {
+        guard let bytes = try? FileReading.bytes(folder.appending(record), limit: 64 << 20),
             var tail = LostTail(json: try? JSON.parse(bytes))
         else { return nil }
         // The directory might have been moved.
-        if tail.folder != nil { tail.folder = folder }
+        if tail.folder != nil { tail.folder = folder.string }
         return tail
     }
 
-    private var folders: [String] {
+    private var folders: [FilePath] {
         places.flatMap { place in
             ((try? FileReading.names(in: place)) ?? []).filter { !$0.hasSuffix(Self.unfinished) }.map {
-                "\(place)/\($0)"
+                place.appending($0)
             }
         }
     }
 
     /// Where a folder can be made, besides of what earlier attempts have left.
-    func prepare() throws(FileError) -> String {
+    func prepare() throws(FileError) -> FilePath {
         var problem: FileError?
         for place in places {
             do throws(FileError) {
                 try FileTree.create(place)
                 for name in try FileReading.names(in: place) where name.hasSuffix(Self.unfinished) {
-                    try FileTree.remove("\(place)/\(name)")
+                    try FileTree.remove(place.appending(name))
                 }
                 guard Machine.mayWrite(place) else { throw FileError("write to", place, Errno(EACCES)) }
                 return place
@@ -78,8 +79,8 @@ struct KeptTails: Sendable {
 
     /// `files`: names in `wal`, with how much of each is copied. Returns the tail as it was written.
     func write(
-        _ tail: LostTail, _ tables: KeptTables?, in place: String, _ files: [(name: String, count: Int)],
-        from wal: String,
+        _ tail: LostTail, _ tables: KeptTables?, in place: FilePath, _ files: [(name: String, count: Int)],
+        from wal: FilePath,
         _ permission: Permission = Permission()
     )
         throws(FileError)
@@ -90,18 +91,18 @@ struct KeptTails: Sendable {
         let name =
             "\(day)T\(parts.hour.padded(2))\(parts.minute.padded(2))\(parts.second.padded(2))"
             + "-\(tail.timeline)-\(String(tail.fork.rawValue, radix: 16, uppercase: true))"
-        let (folder, temporary) = ("\(place)/\(name)", "\(place)/\(name)\(Self.unfinished)")
+        let (folder, temporary) = (place.appending(name), place.appending("\(name)\(Self.unfinished)"))
         var tail = tail
-        tail.folder = files.isEmpty ? nil : folder
+        tail.folder = files.isEmpty ? nil : folder.string
         do throws(FileError) {
             try FileTree.remove(temporary)
             try FileTree.create(temporary)
             for file in files {
-                if permission.isCalledOff { throw FileError("copy", file.name, Errno(ECANCELED)) }
-                try FileCopy.make("\(temporary)/\(file.name)", from: "\(wal)/\(file.name)", first: file.count)
+                if permission.isCalledOff { throw FileError("copy", FilePath(file.name), Errno(ECANCELED)) }
+                try FileCopy.make(temporary.appending(file.name), from: wal.appending(file.name), first: file.count)
             }
             if !files.isEmpty { try tables?.write(in: temporary) }
-            try AtomicFile.write("\(temporary)/\(Self.record)", tail.json.text(.spaced) + "\n")
+            try AtomicFile.write(temporary.appending(Self.record), tail.json.text(.spaced) + "\n")
             try FileTree.remove(folder)
             try DurableFile.move(temporary, to: folder)
         } catch {
@@ -112,9 +113,9 @@ struct KeptTails: Sendable {
     }
 
     /// Replaces what is known of a tail whose WAL is there.
-    static func rewrite(_ tail: LostTail, _ tables: KeptTables, in folder: String) throws(FileError) {
+    static func rewrite(_ tail: LostTail, _ tables: KeptTables, in folder: FilePath) throws(FileError) {
         try tables.write(in: folder)
-        try AtomicFile.write("\(folder)/\(record)", tail.json.text(.spaced) + "\n")
+        try AtomicFile.write(folder.appending(record), tail.json.text(.spaced) + "\n")
     }
 
     // MARK: limits
@@ -141,9 +142,9 @@ struct KeptTails: Sendable {
                 var tail = tail
                 tail.folder = nil
                 tail.problems.append("its WAL was removed to make room (postgresql.lost_wal.size)")
-                try AtomicFile.write("\(folder)/\(Self.record)", tail.json.text(.spaced) + "\n")
+                try AtomicFile.write(folder.appending(Self.record), tail.json.text(.spaced) + "\n")
                 for name in try FileReading.names(in: folder) where name != Self.record {
-                    try FileTree.remove("\(folder)/\(name)")
+                    try FileTree.remove(folder.appending(name))
                 }
                 done.append("removed the WAL in \(folder): there is more than postgresql.lost_wal.size allows")
             } catch { done.append("\(error)") }
@@ -151,7 +152,7 @@ struct KeptTails: Sendable {
         return done
     }
 
-    private static func size(of folder: String) -> Int {
-        ((try? FileReading.names(in: folder)) ?? []).reduce(0) { $0 + FileReading.space(of: "\(folder)/\($1)") }
+    private static func size(of folder: FilePath) -> Int {
+        ((try? FileReading.names(in: folder)) ?? []).reduce(0) { $0 + FileReading.space(of: folder.appending($1)) }
     }
 }

@@ -4,14 +4,15 @@ import Glibc
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 package struct LossDecoderProgram {
-    private let folder: String
+    private let folder: FilePath
 
     /// - Parameter arguments: The command line without the program name.
     package init?(_ arguments: [String]) {
         guard arguments.count == 2, arguments[0] == LossDecoderProcess.argument else { return nil }
-        folder = arguments[1]
+        folder = FilePath(arguments[1])
     }
 
     package func start() -> Never {

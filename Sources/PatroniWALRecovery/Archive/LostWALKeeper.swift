@@ -7,6 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
+import SystemPackage
 
 @PostgresActor
 package final class LostWALKeeper {
@@ -83,7 +84,7 @@ package final class LostWALKeeper {
         guard let control = try? await instance.controlData.read(by: time.now + .seconds(1)),
             control.timeline == Timeline(1), control.state == .shutDown || control.state == .inProduction
         else { return false }
-        return await offPool { !FileReading.exists(server.files.data + "/backup_label") }
+        return await offPool { !FileReading.exists(server.files.data.appending("backup_label")) }
     }
 
     private func logSummary(of tail: LostTail) {
@@ -103,7 +104,7 @@ package final class LostWALKeeper {
     package func losses(by deadline: Moment) async -> [LostTail] {
         await resolveTableNames()
         let (settings, name) = (instance.settings, instance.name)
-        let wal = settings.dataDirectory + "/pg_wal"
+        let wal = settings.dataDirectory.appending("pg_wal")
         let written = await offPool(by: deadline, time: time) { () -> [LostTail] in
             let kept = KeptTails(data: settings.dataDirectory, wal: wal, directory: settings.lostWAL.directory)
             return kept.all().map(\.tail) + kept.unreadable(member: name)

@@ -5,15 +5,16 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniPostgres
 import PatroniWAL
+import SystemPackage
 
 enum TailDecoder {
     /// Blocks. Every failure becomes a gap, and the last event is always `end`.
-    static func decode(_ folder: String, emit: @escaping (LossEvent) -> Void) {
+    static func decode(_ folder: FilePath, emit: @escaping (LossEvent) -> Void) {
         do { try read(folder, emit: emit) } catch { emit(.gap("could not decode the WAL in \"\(folder)\": \(error)")) }
         emit(.end)
     }
 
-    private static func read(_ folder: String, emit: @escaping (LossEvent) -> Void) throws {
+    private static func read(_ folder: FilePath, emit: @escaping (LossEvent) -> Void) throws {
         guard let tail = KeptTails.readRecord(in: folder), let begin = tail.begin, let end = tail.end else {
             return emit(.gap("could not read \"\(folder)/\(KeptTails.record)\""))
         }
@@ -46,10 +47,10 @@ enum TailDecoder {
 
 /// An unlinked file, which is created when it is first needed.
 private final class SpoolFile: SpoolStorage {
-    private let directory: String
+    private let directory: FilePath
     private var descriptor: Int32 = -1
 
-    init(in directory: String) { self.directory = directory }
+    init(in directory: FilePath) { self.directory = directory }
 
     deinit { if descriptor >= 0 { close(descriptor) } }
 
@@ -59,7 +60,7 @@ private final class SpoolFile: SpoolStorage {
             throw SpoolError("less than 5% of the volume is free, and decoding requires a temporary file")
         }
         if descriptor < 0 {
-            var template = Array("\(directory)/spool.XXXXXX".utf8CString)
+            var template = Array(directory.appending("spool.XXXXXX").string.utf8CString)
             descriptor = mkstemp(&template)
             guard descriptor >= 0 else { throw SpoolError("could not create a temporary file: \(Errno.last)") }
             unlink(template)

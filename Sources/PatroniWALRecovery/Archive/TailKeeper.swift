@@ -7,6 +7,7 @@ import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
+import SystemPackage
 
 /// Nothing here keeps a member from coming back: what can't be read or kept is said, and that is all.
 package struct TailKeeper: Sendable {
@@ -34,7 +35,7 @@ package struct TailKeeper: Sendable {
         tail.timelines = fork.own
         tail.version = server.version / 10000
         tail.isReadToEnd = false
-        let label = server.files.data + "/backup_label.old"
+        let label = server.files.data.appending("backup_label.old")
         tail.isClone = await offPool { FileReading.exists(label) }
         let found: Found
         do throws(WALProblem) { found = try await read(fork) } catch {
@@ -83,7 +84,7 @@ package struct TailKeeper: Sendable {
         let pending = await offPool {
             kept.all().filter { folder, tail in
                 guard tail.folder != nil, tail.loss != nil else { return false }
-                return !tail.isNamed || !FileReading.exists("\(folder)/\(KeptTables.catalogFile)")
+                return !tail.isNamed || !FileReading.exists(folder.appending(KeptTables.catalogFile))
             }
         }
         for (folder, tail) in pending {
@@ -189,7 +190,7 @@ package struct TailKeeper: Sendable {
     }
 
     /// Why `size` more bytes can't be kept. A twentieth of the disk stays free: PostgreSQL needs it more.
-    private static func obstacle(to size: Int, in place: String, _ limit: Int) -> String? {
+    private static func obstacle(to size: Int, in place: FilePath, _ limit: Int) -> String? {
         if size == 0 { return nil }
         if size > limit { return "it has \(size) bytes, and postgresql.lost_wal.size is \(limit)" }
         guard let space = try? FileSystemSpace.at(place) else { return nil }

@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 import Testing
 
 @testable import PatroniSupport
@@ -55,7 +56,7 @@ extension IntegrationTests {
                 try await Shell.run("[ -n \"$(find \(folder) -type f | head -n 1)\" ]").succeeded ? true : nil
             }
             try await killMachine(of: replica)
-            #expect(!FileReading.exists("\(replica.dataDirectory)/global/pg_control"))
+            #expect(!FileReading.exists(FilePath("\(replica.dataDirectory)/global/pg_control")))
         }
 
         @Test func `one change of the shared settings takes no standby down`() async throws {

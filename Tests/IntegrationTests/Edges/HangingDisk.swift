@@ -2,6 +2,7 @@
 
 import Glibc
 import PatroniPlatform
+import SystemPackage
 
 /// While the disk hangs every write to it waits; what was read before can be read.
 struct HangingDisk: Sendable {

@@ -6,6 +6,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
+import SystemPackage
 import TestSupport
 import Testing
 
@@ -72,12 +73,12 @@ import Testing
         await loop.leadership.leaseKeeper.request(.acquire)
         let expiry = try #require(loop.state.lease.expiry)
         try await rig.eventually("the lease is saved") {
-            await node.ports.host.keptLease(of: "alpha", in: rig.data("alpha"))?.until == expiry
+            await node.ports.host.keptLease(of: "alpha", in: FilePath(rig.data("alpha")))?.until == expiry
         }
         var previous = loop.state.config.settings
         previous.ttl += .seconds(10)
         await loop.leadership.leaseKeeper.applySettings(replacing: previous)
-        #expect(await node.ports.host.keptLease(of: "alpha", in: rig.data("alpha")) == nil)
+        #expect(await node.ports.host.keptLease(of: "alpha", in: FilePath(rig.data("alpha"))) == nil)
         await node.store.close()
     }
 

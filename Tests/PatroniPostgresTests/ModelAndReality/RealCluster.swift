@@ -7,6 +7,7 @@ import PatroniHA
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
+import SystemPackage
 import Testing
 
 @testable import PatroniPostgres
@@ -55,7 +56,9 @@ final class RealCluster: Sendable {
             try SkippedTimelines.write(skipped, leaving: own, in: wal)
             // As root, tests write what PostgreSQL's user must read.
             let owner = try #require(try FileOwnership.of(wal))
-            for timeline in skipped { _ = chown(HistoryFile.path(of: timeline, in: wal), owner.user, owner.group) }
+            for timeline in skipped {
+                _ = chown(HistoryFile.path(of: timeline, in: wal).string, owner.user, owner.group)
+            }
             try await promote(member)
         case .follow(let name, let upstream): try await follow(try member(name), try member(upstream))
         case .names(let names, let name):
@@ -155,9 +158,9 @@ final class RealCluster: Sendable {
 
     private func seen(_ member: TestMember) async throws -> SeenServer {
         var server = SeenServer()
-        guard FileReading.exists(member.server.files.data + "/PG_VERSION") else { return server }
+        guard FileReading.exists(member.server.files.data.appending("PG_VERSION")) else { return server }
         let postmaster = await Postmaster.attach(
-            dataDirectory: member.server.files.data, programs: member.programs, by: soon())
+            dataDirectory: member.server.files.data.string, programs: member.programs, by: soon())
         let inspection = Inspection(member.server.settings, .heartbeat)
         let status = await inspection.status(of: postmaster, by: soon(2))
         server.state = status.word

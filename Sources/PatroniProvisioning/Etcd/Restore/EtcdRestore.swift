@@ -3,6 +3,7 @@
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// The restored cluster has the same voters as the old one, and a node serves only one of the two. They can therefore never both
 /// have quorum, in whatever order the nodes are restored. Nodes that restore different files get different cluster IDs, and
@@ -17,7 +18,7 @@ struct EtcdRestore: Sendable {
 
     private var host: Host { snapshot.host }
     private var layout: Layout { host.layout }
-    private var member: String { layout.etcdData + "/member" }
+    private var member: FilePath { layout.etcdData.appending("member") }
 
     init(_ snapshot: SnapshotFile, on node: MachineRecord, attempt: Int) async throws(MachineFailure) {
         let host = snapshot.host
@@ -45,7 +46,7 @@ struct EtcdRestore: Sendable {
     }
 
     /// Checks everything that can be checked while etcd is running.
-    func rehearse(in scratch: String, force: Bool) async throws(MachineFailure) {
+    func rehearse(in scratch: FilePath, force: Bool) async throws(MachineFailure) {
         let required = snapshot.size + 2 * EtcdCondition.spaceReserve
         for directory in [scratch, layout.etcdData] {
             guard let space = try? FileSystemSpace.at(directory), space.available < required else { continue }
@@ -60,29 +61,29 @@ struct EtcdRestore: Sendable {
 
     /// etcd must be stopped. Returns the directory in which the previous data is kept, if there was any. If this is interrupted,
     /// it can be repeated.
-    func replaceData() async throws(MachineFailure) -> String? {
+    func replaceData() async throws(MachineFailure) -> FilePath? {
         // Both renames stay inside the data directory, which might be a mount point.
         if !FileReading.exists(layout.etcdData) { try OwnedFile.folder(layout.etcdData, of: layout.etcd, mode: 0o700) }
-        let staging = layout.etcdData + "/restore.new"
+        let staging = layout.etcdData.appending("restore.new")
         try OwnedFile.remove(staging)
         defer { try? OwnedFile.remove(staging) }
         let peers = Dictionary(uniqueKeysWithValues: voters.map { ($0, layout.peerURL($0)) })
         try await snapshot.restore(into: staging, address: node.address, peers: peers, token: "\(node.scope)-\(id)")
-        try await host.tools.run(["chown", "-R", "\(layout.etcd):", staging])
-        try await host.tools.run(["find", staging, "-exec", "sync", "{}", "+"], within: .seconds(600))
+        try await host.tools.run(["chown", "-R", "\(layout.etcd):", staging.string])
+        try await host.tools.run(["find", staging.string, "-exec", "sync", "{}", "+"], within: .seconds(600))
 
         var journal = try RestoreJournal.read(layout)
         journal.isReplacingData = true
         try journal.write(layout)
-        var kept: String?
+        var kept: FilePath?
         if FileReading.exists(member) {
             var number = 1
-            while FileReading.exists("\(member).before-restore-\(number)") { number += 1 }
-            let target = "\(member).before-restore-\(number)"
+            while FileReading.exists(member.appendingSuffix(".before-restore-\(number)")) { number += 1 }
+            let target = member.appendingSuffix(".before-restore-\(number)")
             try MachineFailure.catching { try DurableFile.move(member, to: target) }
             kept = target
         }
-        try MachineFailure.catching { try DurableFile.move(staging + "/member", to: member) }
+        try MachineFailure.catching { try DurableFile.move(staging.appending("member"), to: member) }
         try RestoreJournal(completed: journal.completed + [id]).write(layout)
         return kept
     }

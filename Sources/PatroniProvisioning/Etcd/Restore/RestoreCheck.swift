@@ -5,6 +5,7 @@ import PatroniConfiguration
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct RestoreCheck: Sendable {
     /// The system identifiers of this node's data directory and of the agents that respond.
@@ -67,7 +68,7 @@ extension RestoreCheck {
         }
         // pg_control starts with the system identifier in every PostgreSQL version.
         if let data = (try? LocalMember(host))?.settings["postgresql"]?["data_dir"]?.string,
-            let bytes = try? FileReading.bytes(data + "/global/pg_control"), bytes.count >= 8
+            let bytes = try? FileReading.bytes(FilePath(data).appending("global/pg_control")), bytes.count >= 8
         {
             systemIdentifiers.insert(String(bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }))
         }

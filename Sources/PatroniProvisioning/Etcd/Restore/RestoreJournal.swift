@@ -2,6 +2,7 @@
 
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 /// A restore's ID determines etcd's cluster and member IDs. It is never used twice on a node, because the member would forget
 /// the votes and log entries that it has acknowledged.
@@ -11,7 +12,7 @@ struct RestoreJournal: Sendable, Equatable {
     /// While this is set, the data directory might be empty, and etcd is not allowed to start. It could bootstrap a second cluster.
     var isReplacingData = false
 
-    private static func file(_ layout: Layout) -> String { layout.etcdConfiguration + "/restores.json" }
+    private static func file(_ layout: Layout) -> FilePath { layout.etcdConfiguration.appending("restores.json") }
 
     static func read(_ layout: Layout) throws(MachineFailure) -> RestoreJournal {
         guard FileReading.exists(file(layout)) else { return RestoreJournal() }

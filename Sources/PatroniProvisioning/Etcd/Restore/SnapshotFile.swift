@@ -5,6 +5,7 @@ import PatroniClusterModel
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
+import SystemPackage
 
 struct SnapshotFile: Sendable {
     /// What the snapshot records about one PostgreSQL cluster.
@@ -17,22 +18,24 @@ struct SnapshotFile: Sendable {
     }
 
     let host: Host
-    let path: String
+    let path: FilePath
     /// For a copy of etcd's database file, which has no checksum.
     var skipsHashCheck = false
 
     var size: Int64 {
         var info = stat()
-        return stat(path, &info) == 0 ? Int64(info.st_size) : 0
+        return stat(path.string, &info) == 0 ? Int64(info.st_size) : 0
     }
 
     func digest() async throws(MachineFailure) -> String {
-        String(try await host.tools.run(["openssl", "dgst", "-sha256", "-r", path], within: .seconds(600)).prefix(64))
+        String(
+            try await host.tools.run(["openssl", "dgst", "-sha256", "-r", path.string], within: .seconds(600)).prefix(
+                64))
     }
 
     /// Creates the data directory of the member at `address`. `peers` are the URLs of all members, by address. Each member is
     /// named after its address until it has started, so that all nodes generate the same initial Raft log.
-    func restore(into directory: String, address: String, peers: [String: String], token: String)
+    func restore(into directory: FilePath, address: String, peers: [String: String], token: String)
         async throws(MachineFailure)
     {
         // etcd 3.4 has no etcdutl, and the etcdctl of 3.6 cannot restore.
@@ -41,8 +44,8 @@ struct SnapshotFile: Sendable {
         do throws(MachineFailure) {
             try await host.tools.run(
                 [
-                    tool, "snapshot", "restore", path, "--data-dir", directory, "--name", address, "--initial-cluster",
-                    cluster,
+                    tool, "snapshot", "restore", path.string, "--data-dir", directory.string, "--name", address,
+                    "--initial-cluster", cluster,
                     "--initial-advertise-peer-urls", peers[address] ?? "", "--initial-cluster-token", token,
                 ] + (skipsHashCheck ? ["--skip-hash-check"] : []), within: .seconds(600))
         } catch {
@@ -54,7 +57,7 @@ struct SnapshotFile: Sendable {
     }
 
     /// Starts a private etcd on a restored copy in `scratch`, which proves that the installed version can use the snapshot.
-    func rehearse(scope: String, in scratch: String) async throws(MachineFailure) -> Contents {
+    func rehearse(scope: String, in scratch: FilePath) async throws(MachineFailure) -> Contents {
         var ports: Set<UInt16> = []
         for _ in 0..<10 where ports.count < 2 { if let port = Machine.freePort() { ports.insert(port) } }
         let urls = ports.map { "https://127.0.0.1:\($0)" }
@@ -62,7 +65,7 @@ struct SnapshotFile: Sendable {
         else {
             throw MachineFailure("could not start etcd on the snapshot: a program or a free port is missing")
         }
-        let (data, identity) = (scratch + "/rehearsal", host.layout.memberIdentity)
+        let (data, identity) = (scratch.appending("rehearsal"), host.layout.memberIdentity)
         try await restore(into: data, address: "127.0.0.1", peers: ["127.0.0.1": urls[1]], token: "rehearsal")
         let tls = ["--", "--peer-"].flatMap { prefix in
             [
@@ -72,11 +75,10 @@ struct SnapshotFile: Sendable {
         }
         // `timeout` stops the server if this command is killed.
         let arguments = [
-            "-k", "5", "300", etcd, "--data-dir", data, "--listen-client-urls", urls[0], "--advertise-client-urls",
-            urls[0],
-            "--listen-peer-urls", urls[1],
+            "-k", "5", "300", etcd.string, "--data-dir", data.string, "--listen-client-urls", urls[0],
+            "--advertise-client-urls", urls[0], "--listen-peer-urls", urls[1],
         ]
-        let log = open(scratch + "/rehearsal.log", O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+        let log = open(scratch.appending("rehearsal.log").string, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         defer { close(log) }
         let server = try MachineFailure.catching {
             try DetachedProcess.start(timeout, arguments + tls, environment: [:], output: log, errorOutput: log)
@@ -84,7 +86,7 @@ struct SnapshotFile: Sendable {
         let result = await Result.of { () async throws(MachineFailure) -> Contents in
             try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
                 guard server.hasExited else { return try await contents(scope: scope, at: urls[0]) }
-                let end = (try? FileReading.end(of: scratch + "/rehearsal.log", atMost: 1000)) ?? []
+                let end = (try? FileReading.end(of: scratch.appending("rehearsal.log"), atMost: 1000)) ?? []
                 throw MachineFailure(
                     "could not start etcd on the snapshot: \(String(decoding: end, as: UTF8.self))", isFinal: true)
             }
