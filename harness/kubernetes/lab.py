@@ -18,7 +18,6 @@ import os
 import pwd
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
 import sys
@@ -30,7 +29,9 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(HERE))
 from lab import Failed
 from lab.etcd import Etcd
-from lab.ports import free_port
+from lab.ports import free_port, is_listening
+from lab.processes import stat_fields
+from lab.wait import poll
 
 DEFAULT_DIR = os.environ.get('K8S_LAB_DIR') or os.path.join(tempfile.gettempdir(), 'k8s-lab')
 SA_DIR = '/var/run/secrets/kubernetes.io/serviceaccount'  # fixed by Kubernetes, the same in every pod
@@ -65,12 +66,8 @@ def enter_netns(name):
 
 
 def proc_start(pid):
-    try:
-        with open('/proc/%d/stat' % pid) as f:
-            fields = f.read().rsplit(')', 1)[1].split()
-        return None if fields[0] == 'Z' else fields[19]
-    except OSError:
-        return None
+    fields = stat_fields(pid)
+    return fields[19] if fields and fields[0] != 'Z' else None
 
 
 class Lab:
@@ -241,17 +238,6 @@ class Lab:
             time.sleep(0.2)
         else:
             die(name + ' did not become ready')
-
-    @staticmethod
-    def wait_port(host, port, seconds=15):
-        end = time.time() + seconds
-        while time.time() < end:
-            try:
-                socket.create_connection((host, port), 1).close()
-                return
-            except OSError:
-                time.sleep(0.1)
-        die('nothing listens on %s:%d' % (host, port))
 
     # ---- objects -----------------------------------------------------------------------------------------------
     def create_objects(self):
@@ -442,7 +428,8 @@ def cmd_up(lab, a):
     if a.netns:
         lab.spawn('service-vip', [sys.executable, os.path.join(HERE, 'vip.py'), VIP, '443'] +
                   ['%s:%d' % (x['bind'], x['port']) for x in s['servers']])
-        lab.wait_port(VIP, 443)
+        if not poll(lambda: is_listening(443, VIP), 15):
+            die('nothing listens on %s:443' % VIP)
     lab.create_objects()
     lab.write_client_files()
     lab.save()

@@ -4,7 +4,6 @@ import random
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
@@ -13,7 +12,7 @@ from . import ROOT, Failed
 from .etcd import Etcd
 from .member import Member
 from .sandbox import Sandbox
-from .wait import T, wait_until
+from .wait import T, poll, wait_until
 
 NAMES = ('anna', 'berta', 'clara')
 
@@ -53,9 +52,7 @@ class Cluster(Sandbox):
 
     def pause(self, low: float, high: float | None = None) -> None:
         """Sleep for `low` seconds, or for a random time up to `high`. A recorded failure ends the sleep."""
-        deadline = time.monotonic() + (low if high is None else self.random.uniform(low, high))
-        while time.monotonic() < deadline and not self.problem:
-            time.sleep(0.05)
+        poll(lambda: self.problem, low if high is None else self.random.uniform(low, high), 0.05)
 
     def until(self, what: str, condition: Callable[[], T | None], timeout: float = 90) -> T:
         return wait_until(what, condition, timeout, self.poll_interval)
@@ -115,6 +112,12 @@ users: [{{name: pod, user: {{tokenFile: {state}/pods/{member.name}/token}}}}]
     def replicas(self) -> list[Member]:
         primary = self.primary()
         return [member for member in self.members.values() if member is not primary]
+
+    def conninfo(self) -> str:
+        """Return a connection string that selects the writable member."""
+        hosts, ports = ','.join(m.address for m in self.members.values()), ','.join(str(m.port) for m in self.members.values())
+        return (f'host={hosts} port={ports} user=postgres password={self.password} dbname=postgres connect_timeout=2 '
+                'target_session_attrs=read-write')
 
     def patch_config(self, change: object) -> bool:
         """Change the dynamic configuration through the first member that accepts the request."""

@@ -5,6 +5,7 @@ import secrets
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -19,7 +20,16 @@ report = functools.partial(print, flush=True)
 
 
 def wait_for(what: str, timeout: float, condition: Callable[[], T | None], interval: float = 0.1) -> T:
-    return wait_until(what, condition, timeout, interval, progress=True)
+    """Like `wait_until`, but print `what` every five seconds."""
+    start, next_report = time.monotonic(), 5
+
+    def check() -> T | None:
+        nonlocal next_report
+        if not (value := condition()) and (elapsed := time.monotonic() - start) > next_report:
+            report(f'    … {what} ({elapsed:.0f} s)')
+            next_report += 5
+        return value
+    return wait_until(what, check, timeout, interval)
 
 
 def step(text: str) -> None:

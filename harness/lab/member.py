@@ -1,10 +1,11 @@
 """One agent with its PostgreSQL server."""
 import shutil
+import signal
 import time
 
 from . import Failed
 from .ports import free_port
-from .processes import Process, command_line
+from .processes import Process, command_line, send_signal
 from .psql import Psql
 from .rest import http
 from .sandbox import Sandbox
@@ -99,6 +100,11 @@ postgresql:
         self.may_be_dead = True
         self.process.kill()
         self.process.wait()
+
+    def kill(self) -> None:
+        """Kill the agent and then PostgreSQL, as a node failure would."""
+        self.kill_agent()
+        send_signal(self.postmaster(), signal.SIGKILL)
 
     def has_crashed(self) -> bool:
         return not self.may_be_dead and self.process.poll() is not None

@@ -12,6 +12,7 @@ from .cluster import Cluster
 from .member import Member
 from .processes import command_line, process_table
 from .psql import Psql
+from .wait import poll
 from .writer import Writer
 
 SUSPICIOUS = re.compile(r'please report|Fatal error|Crashed|Illegal instruction|precondition|stack dump|too many steps',
@@ -36,11 +37,8 @@ class MonitoredCluster(Cluster):
         self.prepare()
         first, *others = self.members.values()
         first.start()
-        deadline = time.monotonic() + 300
-        while not self.primary():
-            if time.monotonic() > deadline:
-                raise Failed('no primary after the bootstrap')
-            time.sleep(0.2)
+        if not poll(self.primary, 300, 0.2):
+            raise Failed('no primary after the bootstrap')
         for member in others:
             member.start()
         if first.query('CREATE TABLE rows (id bigint PRIMARY KEY)', 10) is None:
@@ -53,9 +51,7 @@ class MonitoredCluster(Cluster):
 
     def make_writer(self) -> Writer:
         """Return the workload. An override needs only `start`, `stop`, `acknowledged` and `has_written_since`."""
-        hosts, ports = ','.join(m.address for m in self.members.values()), ','.join(str(m.port) for m in self.members.values())
-        psql = Psql(f'{self.bindir}/psql', f'host={hosts} port={ports} user=postgres password={self.password} '
-                                           'dbname=postgres connect_timeout=2 target_session_attrs=read-write')
+        psql = Psql(f'{self.bindir}/psql', self.conninfo())
         return Writer(lambda sql: psql.query(sql, 4) == [], interval=0.03, retry_interval=0.03, close=psql.close)
 
     def watch_member(self, member: Member) -> None:

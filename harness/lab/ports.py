@@ -21,6 +21,12 @@ def is_free(port: int, host: str = '127.0.0.1') -> bool:
     return True
 
 
+def is_listening(port: int, host: str = '127.0.0.1') -> bool:
+    with socket.socket() as probe:
+        probe.settimeout(1)
+        return probe.connect_ex((host, port)) == 0
+
+
 def free_port(hosts: Sequence[str] = ('127.0.0.1',)) -> int:
     """Return a TCP port that is free on all `hosts` and that this process has not allocated before."""
     for port in _candidates:

@@ -8,15 +8,18 @@ from . import Failed
 T = TypeVar('T')
 
 
-def wait_until(what: str, condition: Callable[[], T | None], timeout: float, interval: float = 0.1, progress: bool = False) -> T:
-    """Return the first true value of `condition`, or raise `Failed`. With `progress`, print `what` every five seconds."""
-    start, next_report = time.monotonic(), 5
+def poll(condition: Callable[[], T | None], timeout: float, interval: float = 0.1) -> T | None:
+    """Return the first true value of `condition`, or None after the timeout."""
+    deadline = time.monotonic() + timeout
     while not (value := condition()):
-        elapsed = time.monotonic() - start
-        if elapsed > timeout:
-            raise Failed(f'not within {timeout} s: {what}')
-        if progress and elapsed > next_report:
-            print(f'    … {what} ({elapsed:.0f} s)', flush=True)
-            next_report += 5
+        if time.monotonic() > deadline:
+            return None
         time.sleep(interval)
+    return value
+
+
+def wait_until(what: str, condition: Callable[[], T | None], timeout: float, interval: float = 0.1) -> T:
+    """Like `poll`, but raise `Failed` after the timeout."""
+    if (value := poll(condition, timeout, interval)) is None:
+        raise Failed(f'not within {timeout} s: {what}')
     return value
