@@ -1,4 +1,4 @@
-// The requests that change something: their bodies, checks and answers.
+// Handles the REST API requests that change something.
 
 import Logging
 import PatroniClusterModel
@@ -10,28 +10,28 @@ import PatroniPorts
 import PatroniSupport
 
 extension APIHandler {
-    // MARK: bodies
+    // MARK: Request bodies
 
-    /// A JSON object that isn't empty (API-019).
+    /// Parses the body, which must be a non-empty JSON object (API-019).
     private func body(of request: ServerRequest) throws(NotAnswered) -> JSONObject {
         guard request.header("content-length") != nil else { throw .page(411) }
         guard let object = try? JSON.parse(request.body).object, !object.isEmpty else { throw .page(400) }
         return object
     }
 
-    /// A JSON object; an empty body counts as an empty object (API-020).
+    /// Parses the body as a JSON object. An empty body is treated as an empty object (API-020).
     private func optionalBody(of request: ServerRequest) throws(NotAnswered) -> JSONObject {
         if request.header("content-length") == nil || request.body.isEmpty { return [:] }
         guard let object = try? JSON.parse(request.body).object else { throw .page(400) }
         return object
     }
 
-    // MARK: configuration
+    // MARK: Configuration
 
     func patchConfiguration(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
         let changes = try body(of: request)
-        // A patch is merged again when another client has changed the configuration meanwhile. A write without an
-        // answer may have arrived or not: the next read shows which.
+        // The patch is merged again if another client has changed the configuration in the meantime. If the outcome of
+        // a write is unknown, the next read shows whether it was applied.
         var refusal = ServerResponse.errorPage(409)
         for _ in 0..<Self.writeAttempts {
             guard let stored = try await readCluster().configuration else { return .errorPage(503) }
@@ -52,7 +52,7 @@ extension APIHandler {
         return refusal
     }
 
-    /// How often a write is tried again after another client's change came first.
+    /// The maximum number of attempts for a write that conflicts with other clients.
     private static let writeAttempts = 5
 
     func putConfiguration(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
@@ -73,7 +73,7 @@ extension APIHandler {
         return .text(202, "reload scheduled")
     }
 
-    // MARK: leadership
+    // MARK: Leadership
 
     func switchover(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
         try await moveLeadership(.switchover, request)
@@ -96,7 +96,7 @@ extension APIHandler {
     func deleteSwitchover(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
         for attempt in 0..<Self.writeAttempts {
             guard let planned = try await readCluster().failover, planned.scheduledAt != nil else {
-                // An earlier attempt may have deleted it though its answer was lost.
+                // An earlier attempt might have deleted it even though its response was lost.
                 return attempt == 0
                     ? .text(404, "no switchover is scheduled") : .text(200, "scheduled switchover deleted")
             }
@@ -107,7 +107,7 @@ extension APIHandler {
         return .errorPage(409)
     }
 
-    /// The body must say `failover`, so that a stray request doesn't begin a drill.
+    /// The body must contain `"failover": true`, so that a stray request does not start a drill.
     func drill(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
         guard try body(of: request)["failover"] == true else { throw .page(400) }
         return await backend.playDead().map { .text(503, $0) } ?? .text(202, "failover drill has begun")
@@ -166,7 +166,7 @@ extension APIHandler {
 
     func sigterm(_ request: ServerRequest) -> ServerResponse { .text(202, "shutdown scheduled") }
 
-    // MARK: members among themselves
+    // MARK: Requests between members
 
     func citus(_ request: ServerRequest) async throws(NotAnswered) -> ServerResponse {
         if let notice = CitusNotice(body: try body(of: request)) { await backend.take(notice) }

@@ -1,4 +1,4 @@
-// The requests that change nothing: health checks, and pages about the member and the cluster.
+// Handles the read-only REST API requests: health checks and the status of the member and the cluster.
 
 import Logging
 import PatroniClusterModel
@@ -10,9 +10,9 @@ import PatroniPorts
 import PatroniSupport
 
 extension APIHandler {
-    // MARK: about this member
+    // MARK: Member status
 
-    /// About the agent's loop alone: PostgreSQL isn't asked.
+    /// Reports only whether the HA loop is running. PostgreSQL is not queried.
     func liveness(_ request: ServerRequest) -> ServerResponse {
         .bareStatus(HealthCheck(status.current, now: time.now).isAlive ? 200 : 503)
     }
@@ -36,7 +36,7 @@ extension APIHandler {
         .page(200, "application/json", picture.body(.status, at: time.now))
     }
 
-    /// A primary's metrics say whether writes get through, which has to be found out first.
+    /// The metrics of a primary include whether writes are blocked, which has to be checked first.
     func metrics(_ request: ServerRequest) async -> ServerResponse {
         let picture = await picture(for: request)
         let isPrimary = ServerSummary(picture.snapshot, now: time.now).role == .primary
@@ -73,7 +73,7 @@ extension APIHandler {
         return .text(404, "there is no setting \(name)\(meant)")
     }
 
-    // MARK: about the cluster
+    // MARK: Cluster status
 
     func showDashboard(_ request: ServerRequest) async -> ServerResponse {
         request.path.hasSuffix("/events") ? .events(await dashboard.events()) : Dashboard.page
@@ -99,7 +99,7 @@ extension APIHandler {
         return .json(200, .object(FailsafeMap.json(members)))
     }
 
-    /// The store's present contents, or the last that were read (API-062, API-063).
+    /// Returns the current cluster state, or the last one read if the DCS is unreachable (API-062, API-063).
     private func freshOrLast() async throws(NotAnswered) -> Cluster {
         do throws(NotAnswered) { return try await readCluster() } catch {
             if let last = status.current.cluster { return last }
@@ -109,7 +109,7 @@ extension APIHandler {
 }
 
 extension ServerRequest {
-    /// `?text`, or a client that says it wants plain text.
+    /// Whether the request has the `text` parameter or accepts plain text.
     fileprivate var wantsText: Bool {
         query.contains { $0.name == "text" } || queryFlags.contains("text")
             || header("accept")?.hasPrefix("text/plain") == true

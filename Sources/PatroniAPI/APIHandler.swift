@@ -1,4 +1,4 @@
-// Takes requests: finds the route, checks who asks, and lets the route answer.
+// Dispatches REST API requests: finds the route, authorizes the client, and calls the route's handler.
 
 import Logging
 import PatroniClusterModel
@@ -9,7 +9,7 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// What all answers are made of. Routes.swift says which method answers what.
+/// The state that all route handlers share. Routes.swift maps each request to a method.
 final class APIHandler: RequestHandler {
     let status: StatusHolder
     let backend: any APIBackend
@@ -38,7 +38,7 @@ final class APIHandler: RequestHandler {
         access.withLock { $0 = new }
     }
 
-    /// Answers from memory while that is fresh; nil when something has to be asked first.
+    /// Responds from memory if the cached status is recent enough. Returns nil if the request needs asynchronous work.
     func answer(_ request: ServerRequest) -> ServerResponse? {
         guard let route = Route.find(request.method, request.path) else {
             return .errorPage(501, message: "Unsupported method ('\(request.method)')")
@@ -70,7 +70,8 @@ final class APIHandler: RequestHandler {
             switch error {
             case .page(let status): return request.cut(.errorPage(status))
             case .store(let failure):
-                // Patroni closes the connection without an answer here (API-021); a status tells the client why.
+                // Patroni closes the connection without a response here (API-021). An error status is more useful to
+                // the client.
                 log.warning("REST API: \(request.method) \(request.path) failed: \(failure)")
                 return request.cut(.text(503, "the distributed configuration store can't be reached: \(failure)"))
             }
@@ -94,40 +95,41 @@ final class APIHandler: RequestHandler {
             request, members: (picture.cluster?.members ?? []) + picture.neighbours, countsMembers: who == .operators)
     }
 
-    /// This member's status, for which PostgreSQL is asked. Leadership depends on the lease, not on PostgreSQL's answer, so
-    /// checks for the leader wait only half a second for a server that hangs: enough for a new connection on a busy machine,
-    /// and less than probes wait.
+    /// Returns this member's status, querying PostgreSQL if necessary. Leadership depends on the lease and not on
+    /// PostgreSQL, so leader checks wait only half a second for a hanging server. That is enough for a new connection
+    /// on a busy host, and shorter than the timeout of health probes.
     func picture(for request: ServerRequest) async -> StatusPicture {
         let patience: Duration = HealthCheck.asksWhoLeads(request.path) ? .milliseconds(500) : .milliseconds(2500)
-        // Members compare WAL positions before a promotion: the answer must include everything confirmed up to now.
+        // Members compare LSNs before a promotion, so the response must include all WAL acknowledged so far.
         let since = request.isFromMember ? time.now : time.now - FreshStatus.lifetime
         return await fresh.picture(since: since, patience: patience)
     }
 
-    /// Operators have to show who they are.
+    /// Whether administrative requests require a password or a client certificate.
     var knowsClients: Bool { access.withLock { $0.knowsClients } }
 
     func readCluster() async throws(NotAnswered) -> Cluster {
         do throws(StoreFailure) { return try await backend.readCluster() } catch { throw .store(error) }
     }
 
-    /// The cluster's settings; those last in force when its configuration can't be used.
+    /// Returns the settings of `cluster`, or the ones currently in effect if its dynamic configuration is unusable.
     func settings(of cluster: Cluster) -> ClusterSettings {
         cluster.configuration.flatMap { try? DynamicSettings($0.values).settings } ?? status.current.settings
     }
 }
 
-/// Why a request is not carried out: it makes no sense, or the store doesn't answer.
+/// The reason why a request failed: an HTTP error, or an unreachable DCS.
 enum NotAnswered: Error {
     case page(Int)
     case store(StoreFailure)
 }
 
 extension ServerRequest {
-    /// Members, Patroni's too, identify themselves by this header, and get an answer that is not from memory.
+    /// Whether the request comes from a member, including one that runs Patroni. Such requests never receive a cached
+    /// status.
     fileprivate var isFromMember: Bool { header("user-agent")?.hasPrefix("Patroni/") == true }
 
-    /// The answer without its body when the request wants the status alone.
+    /// Reduces the response to its status if the request method requires no body.
     fileprivate func cut(_ response: ServerResponse) -> ServerResponse {
         Route.wantsStatusOnly(method) ? .bareStatus(response.status) : response
     }

@@ -1,4 +1,4 @@
-// The REST API as the agent uses it: start, reconfigure, stop.
+// Starts, reconfigures and stops the REST API for the agent.
 
 import Logging
 import PatroniConfiguration
@@ -25,8 +25,8 @@ package final class APIServer: StatusService {
         self.log = log
     }
 
-    /// Starts the server, or applies changed settings and certificates renewed in place. When it throws, the server
-    /// continues with the old ones.
+    /// Starts the server, or applies changed settings and renewed certificate files. If it throws, the server continues
+    /// with the previous ones.
     package func apply(_ settings: RestAPISettings) async throws(ServerFailure) {
         var options = ServerOptions(listen: settings.listen, tls: settings.tls)
         options.backlog = settings.requestQueueSize
@@ -42,10 +42,10 @@ package final class APIServer: StatusService {
         return nil
     }
 
-    /// The port in use, when the settings said 0.
+    /// The listening port, which is useful if the configured port is 0.
     package var port: Int? { get async { await server.port } }
 
-    /// Stops listening; answers under way have until `deadline`.
+    /// Stops listening. Responses in progress have until `deadline` to finish.
     package func stop(by deadline: Moment) async { await server.stop(by: deadline) }
 
     /// The text of the `Server` header (API-008).

@@ -1,30 +1,31 @@
-// All requests that this API answers, an entry each: method, path, who may ask, and what answers.
+// The routes of the REST API, each with its method, path, access level and handler.
 
 import PatroniHTTP
 
-/// A path is matched by its first segment (API-011). A new route needs an entry here and a place in docs/rest-api.md.
+/// A route, which matches the first segment of the path (API-011). A new route needs an entry here and in
+/// docs/rest-api.md.
 struct Route: Sendable {
     enum Access: Sendable {
         case anybody
-        /// Clients with the credentials, as far as any are configured.
+        /// Clients that pass the configured access checks, if there are any.
         case operators
-        /// The same for the leader, which asks as a member: an allowlist of members doesn't apply.
+        /// Like `operators`, for requests from the leader, except that `allowlist_include_members` does not apply.
         case leader
     }
 
     enum Answer: Sendable {
-        /// Needs only what the loop has published.
+        /// Needs only the status that the HA loop has published.
         case atOnce(@Sendable (APIHandler) -> (ServerRequest) -> ServerResponse)
-        /// Needs this member's status, for which PostgreSQL may have to be asked first.
+        /// Needs this member's current status, which might require a query to PostgreSQL.
         case status(@Sendable (APIHandler) -> (ServerRequest, StatusPicture) -> ServerResponse)
-        /// Asks the store, PostgreSQL or the loop.
+        /// Queries the DCS, PostgreSQL or the HA loop.
         case later(@Sendable (APIHandler) -> (ServerRequest) async throws(NotAnswered) -> ServerResponse)
     }
 
     let method: String
     let name: String
     let access: Access
-    /// The status says it all: HEAD and OPTIONS get the same one as GET.
+    /// Whether the route is a health check. HEAD and OPTIONS then return the same status as GET.
     let isCheck: Bool
     let answer: Answer
 
@@ -55,41 +56,42 @@ struct Route: Sendable {
         Route("POST", "switchover", .operators, .later(APIHandler.switchover)),
         Route("DELETE", "switchover", .operators, .later(APIHandler.deleteSwitchover)),
         Route("POST", "failover", .operators, .later(APIHandler.failover)),
-        // Only for tests on Windows, where there are no signals (API-178).
+        // This route exists only for tests on Windows, which has no signals (API-178).
         Route("POST", "sigterm", .operators, .later(APIHandler.sigterm)),
         Route("POST", "failsafe", .leader, .later(APIHandler.failsafe)),
-        // Only the leader of a Citus coordinator acts on these (API-182). `/mpp` needs no login, as in Patroni (API-024).
+        // Only the leader of a Citus coordinator acts on these (API-182). `/mpp` requires no authentication, as in
+        // Patroni (API-024).
         Route("POST", "citus", .operators, .later(APIHandler.citus)),
         Route("POST", "mpp", .anybody, .later(APIHandler.citus)),
 
-        // Patroni has none of the following.
+        // The following routes do not exist in Patroni.
         Route("GET", "why", .anybody, .later(APIHandler.why)),
         Route("GET", "dashboard", .anybody, .later(APIHandler.showDashboard)),
-        // PostgreSQL is asked at most every few seconds, however many clients ask.
+        // PostgreSQL is probed at most every few seconds, regardless of the number of clients.
         Route("GET", "writes", .anybody, isCheck: true, .later(APIHandler.tryWriting)),
-        // Only for operators, because the member's own file may hold confidential settings.
+        // This route is protected because the local configuration can contain confidential settings.
         Route("GET", "setting", .operators, .later(APIHandler.explainSetting)),
-        // Only for operators, because it names databases and tables.
+        // This route is protected because it reveals the names of databases and tables.
         Route("GET", "lost", .operators, .later(APIHandler.lostPage)),
         Route("GET", "heartbeat", .anybody, .later(APIHandler.heardLeader)),
         Route("POST", "heartbeat", .leader, .later(APIHandler.heartbeat)),
-        // Looks whether this member can go to a new major version of PostgreSQL.
+        // Checks whether this member can be upgraded to a new major version of PostgreSQL.
         Route("POST", "upgrade", .operators, .later(APIHandler.examineUpgrade)),
-        // A failover drill: the leader falls silent, and the other members have to detect it.
+        // Starts a failover drill, in which the leader stops responding and the other members have to detect that.
         Route("POST", "drill", .operators, .later(APIHandler.drill)),
     ]
 
-    /// Every other name is a health check.
+    /// The fallback route. Every other path is treated as a health check.
     private static let check = Route("GET", "", .anybody, isCheck: true, .status(APIHandler.healthCheck))
 
     private static let byMethod = Dictionary(grouping: table, by: \.method).mapValues { routes in
         Dictionary(routes.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Whether a request wants the status alone, and no body.
+    /// Returns whether a response to this method consists of only the status.
     static func wantsStatusOnly(_ method: String) -> Bool { method == "HEAD" || method == "OPTIONS" }
 
-    /// Nil: no route matches.
+    /// Returns the matching route, or nil if there is none.
     static func find(_ method: String, _ path: String) -> Route? {
         let slash = UInt8(ascii: "/")
         let name = String(Substring(path.utf8.drop { $0 == slash }.prefix { $0 != slash }))

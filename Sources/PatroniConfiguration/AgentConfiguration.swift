@@ -1,24 +1,24 @@
-// The local configuration as types: what the file and the environment said, checked.
+// The typed, validated local configuration from the file and the environment.
 
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// One member's configuration. ``ConfigurationLoader`` makes it; every value here has passed its check.
+/// One member's configuration, created by ``ConfigurationLoader``. Every value has been validated.
 package struct AgentConfiguration: Sendable, Equatable {
     /// The cluster's name (`scope`).
     package var scope: String
     package var name: MemberName
-    /// Without slashes; default `service`.
+    /// The namespace without slashes. The default is `service`.
     package var namespace = "service"
     package var restAPI: RestAPISettings
     package var control = ControlSettings()
     package var postgres: PostgresSettings
-    /// Nil: this member never creates a cluster (CFG-122).
+    /// If nil, this member never bootstraps a cluster (CFG-122).
     package var bootstrap: BootstrapSettings?
     package var store: StoreSettings
-    /// Stores that the configuration names besides the one in use: the cluster's keys may have been there earlier.
+    /// The DCS sections that are configured but not in use. They might have held the cluster's keys earlier.
     package var otherStores: [StoreSettings] = []
     package var log = LogSettings()
     package var flightRecord: FlightRecordSettings
@@ -27,7 +27,7 @@ package struct AgentConfiguration: Sendable, Equatable {
     package var tags = Tags()
     package var notifications = NotificationSettings()
 
-    /// Nil: the cluster has no Citus groups.
+    /// The Citus settings, or nil if this is not a Citus cluster.
     package var citus: CitusSettings? { postgres.citus }
     package var cluster: ClusterID { ClusterID(namespace: namespace, scope: scope, group: citus?.group) }
 
@@ -43,19 +43,20 @@ package struct AgentConfiguration: Sendable, Equatable {
     }
 }
 
-/// `fencer.mode`: whether a separate process ends PostgreSQL when its lease ends and the agent can't.
+/// `fencer.mode`: whether a separate process terminates PostgreSQL when the lease expires and the agent cannot do so.
 package enum FencerMode: String, Sendable, Equatable {
     case automatic, off
     /// Without the fencer this member is not promoted.
     case required
 }
 
-/// `flight_record`: this member's changes, as lines of JSON.
+/// `flight_record`: the log of this member's state changes, as JSON lines.
 package struct FlightRecordSettings: Sendable, Equatable {
     package var isEnabled = true
-    /// Default: beside the log file, else beside the data directory, so that a new copy of the data doesn't remove it.
+    /// By default the file is next to the log file, or otherwise next to the data directory, so that reinitializing
+    /// does not delete it.
     package var path: FilePath
-    /// In bytes. One older file is kept besides.
+    /// The size limit in bytes. One rotated file is kept in addition.
     package var size = 10_000_000
 
     static let suffix = ".flight.jsonl"
@@ -68,13 +69,13 @@ package struct RestAPISettings: Sendable, Equatable {
     package var listen: Endpoint
     package var connectAddress: Endpoint
     package var credentials: Credentials?
-    /// Nil: plain HTTP.
+    /// The TLS settings, or nil for plain HTTP.
     package var tls: ServerTLSSettings?
     package var allowlist: [String] = []
     package var allowlistIncludesMembers = false
     package var extraHeaders: [(name: String, value: String)] = []
     package var extraHeadersTLS: [(name: String, value: String)] = []
-    /// Listen backlog; nil: the system's maximum.
+    /// The listen backlog, or nil for the system maximum.
     package var requestQueueSize: Int?
     /// `original`, `minimal` or `productonly`, lower-cased.
     package var serverTokens = "original"
@@ -84,13 +85,13 @@ package struct RestAPISettings: Sendable, Equatable {
         self.connectAddress = connectAddress
     }
 
-    /// Any client that reaches the port may change everything.
+    /// Whether the API has no access control, so that any client that reaches the port can change anything.
     package var isOpenToAll: Bool {
         let asksForCertificates = tls.map { $0.verifyClient != .none } ?? false
         return credentials == nil && allowlist.isEmpty && !allowlistIncludesMembers && !asksForCertificates
     }
 
-    /// The address that the store gives to other members (DCS-013).
+    /// The URL that is published to other members in the DCS (DCS-013).
     package var apiURL: String { "\(tls == nil ? "http" : "https")://\(connectAddress)/patroni" }
 
     package static func == (left: Self, right: Self) -> Bool {
@@ -116,7 +117,7 @@ package struct Credentials: Sendable, Equatable {
 /// A certificate with its key, as files.
 package struct TLSIdentity: Sendable, Equatable {
     package var certificateFile: FilePath
-    /// Nil: the key is in the certificate's file.
+    /// The key file, or nil if the key is in the certificate file.
     package var keyFile: FilePath?
     package var keyPassword: String?
 
@@ -127,7 +128,7 @@ package struct TLSIdentity: Sendable, Equatable {
     }
 }
 
-/// A certificate with its key, as PEM texts.
+/// A certificate and its key in PEM format.
 package struct TLSIdentityText: Sendable, Equatable {
     package var certificate: [UInt8]
     package var key: [UInt8]
@@ -149,16 +150,16 @@ package struct ServerTLSSettings: Sendable, Equatable {
     package init(identity: TLSIdentity) { self.identity = identity }
 }
 
-/// TLS settings of the agent as a client: for members' REST APIs and for stores.
+/// The agent's TLS client settings, for the REST APIs of other members and for the DCS.
 package struct ClientTLSSettings: Sendable, Equatable {
-    /// CA bundle; nil: the system's.
+    /// The path of the CA bundle, or nil for the system bundle.
     package var authorities: FilePath?
     package var identity: TLSIdentity?
-    /// The CA bundle's text where there is no file (a kubeconfig's `certificate-authority-data`); it wins over the file.
+    /// An inline CA bundle, from a kubeconfig's `certificate-authority-data`. It takes precedence over the file.
     package var authoritiesText: [UInt8]?
-    /// The certificate's and the key's texts, both PEM.
+    /// An inline client certificate and key in PEM format.
     package var identityText: TLSIdentityText?
-    /// False: any certificate is accepted (`ctl.insecure`, CFG-083; API-205).
+    /// If false, any server certificate is accepted (`ctl.insecure`, CFG-083; API-205).
     package var verifiesServer = true
     package var verifiesHostname = true
 
@@ -174,51 +175,52 @@ package struct ControlSettings: Sendable, Equatable {
     package init() {}
 }
 
-/// `postgresql` (CFG-086 to CFG-121). Dynamic values are already merged into settings that both sides may have.
+/// `postgresql` (CFG-086 to CFG-121). Settings that can be both local and dynamic are already merged.
 package struct PostgresSettings: Sendable, Equatable {
-    /// As written in the file: addresses, comma separated (`listen_addresses`).
+    /// The comma-separated addresses as written in the file (`listen_addresses`).
     package var listenAddresses: String
     package var port: Int
     package var connectAddress: Endpoint
     package var proxyAddress: Endpoint?
     package var dataDirectory: FilePath
-    /// Default: the data directory.
+    /// Defaults to the data directory.
     package var configDirectory: FilePath
     package var configBaseName = "postgresql"
-    /// Empty: programs are looked up in PATH.
+    /// If empty, binaries are looked up in PATH.
     package var binDirectory: FilePath = ""
-    /// Custom program names, `pg_ctl` → `pg_ctl15`.
+    /// Custom binary names, such as `pg_ctl15` for `pg_ctl`.
     package var programNames: [String: String] = [:]
-    /// Default `~/pgpass`.
+    /// The password file. The default is `~/pgpass`.
     package var passfile: FilePath
     package var database = "postgres"
     package var superuser = PostgresUser()
     package var replication = PostgresUser()
-    /// Nil: pg_rewind logs in as the superuser.
+    /// The user for pg_rewind, or nil to use the superuser.
     package var rewind: PostgresUser?
-    /// PostgreSQL's parameters: local values over dynamic ones, protected parameters removed or checked (CFG-016 to
-    /// CFG-023).
+    /// The PostgreSQL parameters. Local values override dynamic ones, and protected parameters are removed or validated
+    /// (CFG-016 to CFG-023).
     package var parameters: JSONObject = [:]
-    /// Parameters that only Patroni sets, after checks (CFG-234 to CFG-248), without listen_addresses, port and
+    /// The validated parameters that only Patroni sets (CFG-234 to CFG-248), except listen_addresses, port and
     /// cluster_name.
     package var controlledParameters: JSONObject = [:]
-    /// Nil: pg_hba.conf is not changed.
+    /// The lines of pg_hba.conf, or nil to leave the file unchanged.
     package var hba: [String]?
     package var ident: [String]?
     package var customConfigurationFile: FilePath?
     package var recoveryConfiguration: JSONObject = [:]
     package var usesUnixSocket = false
     package var usesUnixSocketForReplication = false
-    /// How long the agent waits for a start.
+    /// How long the agent waits for PostgreSQL to start.
     package var startTimeout: Duration = .seconds(60)
     package var callbacks: [String: String] = [:]
     /// Ways to create a replica, tried in this order.
     package var replicaMethods: [String] = ["basebackup"]
-    /// Every other sub-section by name: replica methods with their `command` and options, `basebackup` options.
+    /// All other subsections by name: replica creation methods with their `command` and options, and the `basebackup`
+    /// options.
     package var methods: [String: JSON] = [:]
     package var prePromote: String?
     package var beforeStop: String?
-    /// Citus needs some parameters of its own.
+    /// The Citus settings, which affect some PostgreSQL parameters.
     package var citus: CitusSettings?
     package var lostWAL = LostWALSettings()
 
@@ -234,23 +236,23 @@ package struct PostgresSettings: Sendable, Equatable {
     }
 }
 
-/// `postgresql.lost_wal`: what is kept of WAL that the cluster does not have.
+/// `postgresql.lost_wal`: the retention of diverged WAL that the rest of the cluster does not have.
 package struct LostWALSettings: Sendable, Equatable {
-    /// Nil: beside the data directory.
+    /// If nil, the WAL is kept next to the data directory.
     package var directory: FilePath?
-    /// In bytes, all together; 0: only what it tells is kept.
+    /// The total size limit in bytes. If 0, only the decoded summary is kept.
     package var size = 1 << 30
     package var days = 30
 
     package init() {}
 }
 
-/// A login to PostgreSQL (CFG-028).
+/// Credentials for PostgreSQL (CFG-028).
 package struct PostgresUser: Sendable, Equatable {
-    /// Empty: the operating system's user (superuser only).
+    /// If empty, the operating system user is used (superuser only).
     package var username = ""
     package var password: String?
-    /// sslmode, sslcert, … as libpq names them.
+    /// Connection options such as sslmode and sslcert, under their libpq names.
     package var options: [String: String] = [:]
 
     package init() {}
@@ -284,7 +286,7 @@ package struct ToolOption: Sendable, Hashable {
     package var argument: String { value.map { "--\(name)=\($0)" } ?? "--\(name)" }
 }
 
-/// Which store, and how to reach it.
+/// The DCS type and its connection settings.
 package enum StoreSettings: Sendable, Equatable {
     case consul(ConsulSettings)
     /// etcd's old API, v2.
@@ -294,7 +296,7 @@ package enum StoreSettings: Sendable, Equatable {
     case kubernetes(KubernetesSettings)
     case zookeeper(ZooKeeperSettings)
 
-    /// The section's name.
+    /// The name of the configuration section.
     package var section: String {
         switch self {
         case .consul: "consul"
@@ -313,15 +315,15 @@ package struct Etcd3Settings: Sendable, Equatable {
     package var usesTLS = false
     package var tls = ClientTLSSettings()
     package var credentials: Credentials?
-    /// Names further servers, which are tried before `endpoints`.
+    /// The DNS domain for discovering more servers, which are tried before `endpoints`.
     package var discovery: ServiceDomain?
-    /// True: the list is never replaced by the servers' own list of members (`use_proxies`, `proxy`).
+    /// If true, the list is never replaced by etcd's own member list (`use_proxies`, `proxy`).
     package var usesFixedList = false
 
     package init(endpoints: [Endpoint]) { self.endpoints = endpoints }
 }
 
-/// The domain whose SRV records name the servers.
+/// The domain whose SRV records list the servers.
 package struct ServiceDomain: Sendable, Equatable {
     package var name: String
     /// Distinguishes clusters of one domain: `_etcd-client-SUFFIX._tcp`.
@@ -329,7 +331,7 @@ package struct ServiceDomain: Sendable, Equatable {
 
 }
 
-/// `embedded`: one SQLite file shared by the members on one machine.
+/// `embedded`: one SQLite file shared by the members on one host.
 package struct EmbeddedStoreSettings: Sendable, Equatable {
     package var path: FilePath
     package init(path: FilePath) { self.path = path }

@@ -1,4 +1,4 @@
-// `citus`: a cluster whose tables are distributed over several primaries, each with its own standbys.
+// The `citus` section, for a cluster whose tables are distributed over several primaries, each with its own replicas.
 
 import PatroniClusterModel
 
@@ -6,7 +6,7 @@ import PatroniClusterModel
 package struct CitusSettings: Sendable, Hashable {
     /// 0 is the coordinator; all others are workers.
     package var group: Int
-    /// The database with the extension.
+    /// The database in which the Citus extension is installed.
     package var database: String
 
     package init(group: Int, database: String) {
@@ -18,7 +18,7 @@ package struct CitusSettings: Sendable, Hashable {
 }
 
 extension CitusSettings {
-    /// Nil: the cluster has no groups. Group and database count only together (CFG-024).
+    /// Fails unless both the group and the database are set (CFG-024).
     init?(_ reader: TreeReader) {
         guard let group = reader.whole("citus.group"), let database = reader.nonEmpty("citus.database") else {
             return nil

@@ -1,6 +1,6 @@
 // Configuration errors, worded for the person who wrote the file.
 
-/// A configuration that can't be used. One line for each problem: key, value, what is allowed.
+/// An invalid configuration. Each problem is one line that gives the key, the value and the allowed values.
 package struct ConfigurationError: Error, Hashable, Sendable, CustomStringConvertible {
     package let problems: [String]
 

@@ -5,7 +5,7 @@ import SystemPackage
 
 /// How to reach Consul, and how this member is registered there.
 package struct ConsulSettings: Sendable, Equatable {
-    /// Which of Consul's servers may answer a read.
+    /// The consistency mode of reads.
     package enum Consistency: String, Sendable, Equatable, CaseIterable {
         case `default`
         case consistent
@@ -18,7 +18,8 @@ package struct ConsulSettings: Sendable, Equatable {
     package var token: String?
     package var datacenter: String?
     package var consistency = Consistency.default
-    /// Consul's health checks that end the session when they fail. None: only its TTL ends it.
+    /// The Consul health checks whose failure invalidates the session. If empty, the session ends only when its TTL
+    /// expires.
     package var checks: [String] = []
     package var registersService = false
     package var serviceTags: [String] = []
@@ -45,7 +46,7 @@ extension ConsulSettings {
         consistency = reader.text("consul.consistency").flatMap { Consistency(rawValue: $0.lowercased()) } ?? .default
         checks = reader.list("consul.checks") ?? []
         tls.authorities = reader.path("consul.cacert")
-        // A configured authority means that the server's certificate is to be checked (CFG-149).
+        // A configured CA implies verification of the server certificate (CFG-149).
         tls.verifiesServer = reader.flag("consul.verify") || tls.authorities != nil
         tls.identity = reader.identity("consul.cert", key: "consul.key")
         registersService = reader.flag("consul.register_service")

@@ -1,9 +1,9 @@
-// `kubernetes`: the API server as the store (CFG-165 to CFG-180).
+// The `kubernetes` section, which uses the API server as the DCS (CFG-165 to CFG-180).
 
 import PatroniSupport
 import SystemPackage
 
-/// The settings of Kubernetes as the store.
+/// The settings of the Kubernetes DCS.
 package struct KubernetesSettings: Sendable, Equatable {
     /// A port of the leader's endpoint.
     package struct Port: Sendable, Equatable {
@@ -14,12 +14,12 @@ package struct KubernetesSettings: Sendable, Equatable {
 
     /// The object that holds the leader key.
     package enum LeaderObject: String, Sendable, Equatable { case auto, lease }
-    /// The older lock that members hold as well during a migration to leases.
+    /// The older lock that members also hold during a migration to a Lease.
     package enum OlderLock: String, Sendable, Equatable { case configmaps, endpoints }
 
-    /// In the order in which they are written to objects.
+    /// The labels, in the order in which they are written to objects.
     package var labels: [KubernetesLabel]
-    /// Nil: the pod's own namespace.
+    /// If nil, the pod's own namespace is used.
     package var namespace: String?
     package var context = "kind-kind"
     package var scopeLabel = "cluster-name"
@@ -32,11 +32,11 @@ package struct KubernetesSettings: Sendable, Equatable {
     package var usesEndpoints = false
     package var leaderObject = LeaderObject.auto
     package var olderLock: OlderLock?
-    /// Nil: the address in the pod object.
+    /// If nil, the address in the pod object is used.
     package var podIP: String?
     package var ports = [Port()]
     package var bypassesService = false
-    /// Nil: the service account's CA bundle.
+    /// The path of the CA bundle, or nil for that of the service account.
     package var authorities: FilePath?
     package var retriableStatuses: Set<Int> = [500, 503, 504]
 

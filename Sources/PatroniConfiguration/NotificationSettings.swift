@@ -1,10 +1,11 @@
-// `notifications`: where events of the cluster are reported to.
+// The `notifications` section, which specifies where cluster events are sent.
 
-/// A local setting, because the address may contain a secret and the dynamic configuration is readable for all clients.
+/// These settings are local, because the URL might contain a secret and every client can read the dynamic
+/// configuration.
 package struct NotificationSettings: Sendable, Equatable {
-    /// Receives a `POST` with JSON.
+    /// The URL that receives a `POST` with a JSON body.
     package var url: String?
-    /// A program, run with the event, the member, the cluster and a sentence as arguments.
+    /// An executable that is run with the event, the member, the cluster and a message as arguments.
     package var command: String?
 
     package init(url: String? = nil, command: String? = nil) {

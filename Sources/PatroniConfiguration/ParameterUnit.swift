@@ -1,4 +1,4 @@
-// The units that PostgreSQL's settings have.
+// The units of PostgreSQL parameters.
 
 /// A unit of memory or time.
 package enum ParameterUnit: String, Sendable, CaseIterable {
@@ -20,7 +20,7 @@ package enum ParameterUnit: String, Sendable, CaseIterable {
     /// All units of the same kind, largest first.
     package var family: [ParameterUnit] { Self.memory.contains(self) ? Self.memory : Self.time }
 
-    /// In bytes, or in microseconds.
+    /// The size of the unit in bytes or microseconds.
     package var size: Double {
         switch self {
         case .bytes, .microseconds: 1

@@ -1,14 +1,14 @@
-// `watchdog`: the device that resets the machine when a primary outlives its lease (CFG-189 to CFG-192).
+// The `watchdog` section: the device that resets the host if a primary outlives its lease (CFG-189 to CFG-192).
 
 import SystemPackage
 
-/// Which device, its timeout, and whether this member may lead without it.
+/// The watchdog device, its timeout, and whether this member can be the leader without it.
 package struct WatchdogSettings: Sendable, Equatable {
     package enum Mode: String, Sendable, Equatable {
         case off
-        /// The watchdog is used where there is one.
+        /// The watchdog is used if one is available.
         case automatic
-        /// Without a working watchdog this member does not lead.
+        /// This member cannot become the leader without a working watchdog.
         case required
     }
 
@@ -19,10 +19,10 @@ package struct WatchdogSettings: Sendable, Equatable {
 
     package var mode = Mode.automatic
     package var device: FilePath = "/dev/watchdog"
-    /// In seconds. Nil: the device's timeout is half of `ttl`.
+    /// The margin in seconds. If nil, the device timeout is half of `ttl`.
     package var safetyMargin: Int? = 5
     package var driver = Driver.linux
-    /// An unknown mode, as it was written.
+    /// The configured mode, if it is not a valid one.
     private var unknownMode: String?
 
     package init() {}
@@ -46,7 +46,7 @@ package struct WatchdogSettings: Sendable, Equatable {
         }
     }
 
-    /// Settings that have no effect; nil: there are none.
+    /// A warning about a setting that has no effect, if there is one.
     package var complaint: String? {
         if let unknownMode {
             return "watchdog.mode is '\(unknownMode)', allowed are off, automatic and required: no watchdog is used"

@@ -4,17 +4,17 @@ import PatroniClusterModel
 import PatroniSupport
 import SystemPackage
 
-/// How to reach ZooKeeper, and the access rights on the keys written there.
+/// The ZooKeeper connection settings and the ACLs of the nodes that the agent writes.
 package struct ZooKeeperSettings: Sendable, Equatable {
     package enum Servers: Sendable, Equatable {
         case listed([Endpoint])
-        /// Exhibitor is asked for the servers' addresses.
+        /// The server addresses are obtained from Exhibitor.
         case exhibitor(ExhibitorSettings)
     }
 
-    /// One access right on every key that the agent creates.
+    /// An ACL entry that is set on every node that the agent creates.
     package struct Grant: Sendable, Hashable {
-        /// ZooKeeper's bits: read 1, write 2, create 4, delete 8, administer 16.
+        /// ZooKeeper's permission bits: read 1, write 2, create 4, delete 8, admin 16.
         package var rights: Int32
         package var scheme: String
         package var name: String
@@ -30,7 +30,7 @@ package struct ZooKeeperSettings: Sendable, Equatable {
     }
 
     package var servers: Servers
-    /// Prefix of all paths; empty or with a slash in front.
+    /// The prefix of all paths. It is empty or starts with a slash.
     package var root = ""
     package var usesTLS = false
     package var tls = ClientTLSSettings()
@@ -48,7 +48,7 @@ package struct ExhibitorSettings: Sendable, Equatable {
 }
 
 extension ZooKeeperSettings {
-    /// `section`: `zookeeper`, or `exhibitor`, which has the same settings besides its own.
+    /// `section` is `zookeeper` or `exhibitor`. The latter accepts the same settings in addition to its own.
     init(_ reader: TreeReader, _ section: String) throws(ConfigurationError) {
         if section == "exhibitor" {
             let hosts = reader.list("exhibitor.hosts") ?? []
@@ -69,7 +69,7 @@ extension ZooKeeperSettings {
         logins = reader.texts(in: "\(section).auth_data").map { Login(scheme: $0.name, secret: $0.value) }
     }
 
-    /// `a:2181,b:2181/root`: the root behind the last host applies to all.
+    /// Parses `a:2181,b:2181/root`. The root after the last host applies to all hosts.
     private static func endpoints(_ hosts: [String]) throws(ConfigurationError) -> ([Endpoint], root: String) {
         let text = hosts.joined(separator: ",")
         let addresses = text.prefix { $0 != "/" }
@@ -93,7 +93,7 @@ extension ZooKeeperSettings {
         var tls = ClientTLSSettings()
         tls.authorities = reader.path("\(section).cacert")
         tls.verifiesServer = reader.flag("\(section).verify")
-        // Patroni checks the certificate's authority, not the name in it.
+        // Patroni verifies the certificate's issuer but not its host name.
         tls.verifiesHostname = false
         tls.identity = reader.identity(
             "\(section).cert", key: "\(section).key", password: "\(section).key_password")
@@ -105,8 +105,8 @@ extension ZooKeeperSettings {
     ]
     private static let schemes = ["x509", "digest", "sasl", "ip", "world", "auth"]
 
-    /// `CN=pg1: [ALL]` grants rights to a certificate's owner, `digest:user:hash: [READ]` to a client that logs in with
-    /// that digest.
+    /// Parses an ACL entry. `CN=pg1: [ALL]` grants permissions to a certificate's subject, and `digest:user:hash:
+    /// [READ]` to a client that authenticates with that digest.
     private static func grant(_ pair: (key: String, value: JSON)) throws(ConfigurationError) -> Grant {
         var rights: Int32 = 0
         for word in Setting.texts(pair.value) ?? [] {

@@ -1,4 +1,4 @@
-// From the process's arguments to an exit code.
+// The entry point of patronictl, which parses the arguments, runs the command and returns its exit code.
 
 import ArgumentParser
 import Glibc
@@ -7,20 +7,21 @@ import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
-/// The program `patronictl`.
+/// The `patronictl` binary.
 package enum ControlProgram {
-    /// Packages install it as a link to `patroni`: both are nearly the same code. A copy may have a version behind its name.
+    /// Whether the binary was invoked as `patronictl`, optionally with a version suffix. Packages install it as a link
+    /// to `patroni`, because both share most of their code.
     package static func isMeant(by path: String?) -> Bool {
         FilePath(path ?? "").fileName.hasPrefix("patronictl")
     }
 
-    /// ``main()`` for a process that has not begun any task.
+    /// Runs ``main()`` from a process that has not started any task yet.
     package static func start() -> Never { AsyncMain.run { await main() } }
 
-    /// Runs the command that the process was started with, and ends the process.
+    /// Runs the command given on the command line and exits.
     package static func main() async -> Never {
-        // As click does on Ctrl-C. Only async-signal-safe functions such as write and _exit are allowed in a signal
-        // handler.
+        // Handle Ctrl-C as Python's click library does. Only async-signal-safe functions such as `write` and `_exit`
+        // are allowed in a signal handler.
         signal(SIGINT) { _ in
             _ = write(STDERR_FILENO, "\nAborted!\n", 10)
             _exit(1)
@@ -32,7 +33,7 @@ package enum ControlProgram {
         exit(code)
     }
 
-    /// Everything but the process around it. Returns the exit code (CTL-012).
+    /// Runs a command with the given arguments and environment, and returns the exit code (CTL-012).
     static func run(
         _ arguments: [String], environment: [String: String], terminal: any Terminal, bootstrapsLog: Bool = false,
         systemDirectory: FilePath = "/etc/patroni"
@@ -71,7 +72,7 @@ package enum ControlProgram {
         do {
             let parsed = try Patronictl.parseAsRoot(ShortOptions.separated(arguments))
             if let command = parsed as? any ControlCommand { return .command(command) }
-            // No command at all, or `--help`.
+            // No command was given, or `--help` was requested.
             var other = parsed
             if parsed is Patronictl {
                 terminal.complain(Patronictl.helpMessage())
@@ -90,7 +91,7 @@ package enum ControlProgram {
         }
     }
 
-    /// Only environment variables set the level (CTL-011).
+    /// Returns the log options. Only environment variables set the level (CTL-011).
     private static func logOptions(_ environment: [String: String]) -> LogOptions {
         var options = LogOptions()
         options.format = "%(asctime)s - %(levelname)s - %(message)s"
@@ -134,7 +135,7 @@ package enum ControlProgram {
         } catch { throw .failed(error.description) }
     }
 
-    /// False if the directory is missing or has no YAML file. Throws if this user cannot read it.
+    /// Whether the directory exists and contains a YAML file. Throws if this user cannot read it.
     private static func holdsConfiguration(_ directory: FilePath) throws(ControlError) -> Bool {
         guard FileReading.exists(directory) else { return false }
         let names = (try? FileReading.names(in: directory))?.filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }

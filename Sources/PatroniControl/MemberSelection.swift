@@ -1,10 +1,10 @@
-// Which members a command acts on, and the operator's confirmation (CTL-098 to CTL-104).
+// Selects the members that a command acts on, and prompts for confirmation (CTL-098 to CTL-104).
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension ClusterView {
-    /// Members of all groups in view with this role in their own group, in the store's order.
+    /// Returns the members of all groups in the view that have this role within their group, in DCS order.
     func members(_ role: RoleChoice) -> [Member] { groups.flatMap { $0.cluster.members(role) } }
 }
 
@@ -20,7 +20,7 @@ extension Cluster {
     }
 }
 
-/// What a command asks of the selection.
+/// A command's criteria for selecting members.
 struct MemberSelection {
     let action: String
     var role = RoleChoice.any
@@ -35,7 +35,8 @@ struct MemberSelection {
         roleText = "'\(role.rawValue)'"
     }
 
-    /// Shows the members, then picks those named, or all with the role; `reinitialize` asks for a name instead.
+    /// Prints the member table and returns the named members, or all members with the role if no names are given.
+    /// `reinitialize` prompts for a name instead.
     func pick(
         _ names: [String], from view: ClusterView, _ session: ControlSession
     ) async throws(ControlError) -> [Member] {
@@ -60,7 +61,7 @@ struct MemberSelection {
         return members.filter { wanted.contains($0.name.text) }
     }
 
-    /// Asks for confirmation before the command acts.
+    /// Prompts for confirmation before the command acts.
     func confirm(
         _ members: [Member], at schedule: ScheduledTime? = nil, whatIsPending: Bool = false, _ session: ControlSession
     ) async throws(ControlError) {

@@ -2,7 +2,7 @@
 
 import ArgumentParser
 
-/// The root command. Commands find the global options in it.
+/// The root command, which holds the global options for all subcommands.
 struct Patronictl: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patronictl", abstract: "Command-line interface for interacting with Patroni.",
@@ -28,12 +28,12 @@ struct Patronictl: ParsableCommand {
     var insecure = false
 }
 
-/// A command that has been parsed and can be carried out.
+/// A parsed command that can be executed.
 protocol ControlCommand: ParsableCommand {
     var patronictl: Patronictl { get }
     /// The exit code when the command fails (CTL-012).
     var failureCode: Int32 { get }
-    /// The command's whole answer when it needs neither a configuration nor a store.
+    /// The command's complete output if it needs neither a configuration nor a DCS.
     var answerAlone: String? { get }
     func execute(_ session: ControlSession) async throws(ControlError)
 }
@@ -43,7 +43,7 @@ extension ControlCommand {
     var answerAlone: String? { nil }
 }
 
-/// Which members a command is about (CTL-017, CTL-018).
+/// The role by which a command selects members (CTL-017, CTL-018).
 enum RoleChoice: String, CaseIterable, ExpressibleByArgument, Sendable {
     case leader
     case primary
@@ -53,12 +53,12 @@ enum RoleChoice: String, CaseIterable, ExpressibleByArgument, Sendable {
     case any
 }
 
-/// `--group`, which only Citus clusters have.
+/// The `--group` option, which applies only to Citus clusters.
 struct GroupOption: ParsableArguments {
     @Option(name: .customLong("group"), help: "Citus group")
     var number: Int?
 
-    /// As Patroni has it, to the letter (CTL-033, CTL-049).
+    /// Patroni's exact message, including its typo (CTL-033, CTL-049).
     static let isMissing = "For Citus clusters the --group must me specified"
 }
 
@@ -80,7 +80,7 @@ struct WatchOptions: ParsableArguments {
         }
     }
 
-    /// Seconds between two reads; nil: read once.
+    /// The refresh interval in seconds, or nil to read only once.
     var seconds: Double? {
         if let interval, interval > 0 { return interval }
         return everyTwoSeconds ? 2 : nil

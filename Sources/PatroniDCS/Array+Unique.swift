@@ -1,7 +1,7 @@
-// Lists without duplicates, where the order matters.
+// Removes duplicates from an array and preserves the order.
 
 extension Array where Element: Hashable {
-    /// The first of equal elements stays.
+    /// The elements without duplicates. The first occurrence of each is kept.
     var unique: [Element] {
         var seen: Set<Element> = []
         return filter { seen.insert($0).inserted }

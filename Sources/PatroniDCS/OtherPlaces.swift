@@ -1,4 +1,5 @@
-// Where else the keys of a member's cluster may be: below another path of its store, and in the stores of other sections.
+// Searches other locations for a cluster's keys: other paths in the same DCS, and the DCS of each other configuration
+// section.
 
 import Logging
 import PatroniClusterModel
@@ -10,9 +11,9 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Finds what is at the places that ``ClusterHome`` compares. It only reads.
+/// Reads the locations that ``ClusterHome`` compares. It never writes.
 package struct OtherPlaces: Sendable {
-    /// How long each place may take.
+    /// The timeout for each location.
     private static let patience: Duration = .seconds(5)
 
     private let configuration: AgentConfiguration
@@ -28,7 +29,7 @@ package struct OtherPlaces: Sendable {
         self.time = time
     }
 
-    /// The place that the configuration names, for messages.
+    /// The configured location, for use in messages.
     package var here: String { Self.name(configuration) }
 
     package func look() async -> [OtherPlace] {
@@ -43,7 +44,8 @@ package struct OtherPlaces: Sendable {
         return places
     }
 
-    /// The places in the same store. `kind`: why that store is looked at, when it is another one.
+    /// Reads the alternative locations within one DCS. `kind` is the reason for scanning that DCS, if it is not the one
+    /// in use.
     private func aside(_ named: AgentConfiguration, _ kind: OtherPlace.Kind?) async -> [OtherPlace] {
         var places: [OtherPlace] = []
         if named.citus != nil {
@@ -60,7 +62,7 @@ package struct OtherPlaces: Sendable {
             other.store = .kubernetes(settings)
             places.append(OtherPlace(kind ?? .otherObjects, Self.name(other), await read(other)))
         }
-        // This member can't have led below a path that its login may not read.
+        // This member cannot have been the leader under a path that its credentials do not allow it to read.
         return places.filter { if case .silent(let failure) = $0.finding { failure.kind != .denied } else { true } }
     }
 

@@ -1,4 +1,4 @@
-// From the configuration to the store it names.
+// Creates the DCS client that the configuration specifies.
 
 import Logging
 import PatroniClusterModel
@@ -10,8 +10,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension Etcd3Settings {
-    /// Without a CA the servers are not verified (DCS-084). Patronictl reads once and exits, so it needs no list of all
-    /// servers.
+    /// Returns the settings with implicit rules applied. Without a CA, servers are not verified (DCS-084). patronictl
+    /// reads once and exits, so it does not need the full server list.
     fileprivate func asMeant(isControl: Bool = false) -> Etcd3Settings {
         var settings = self
         if isControl { settings.usesFixedList = true }
@@ -20,13 +20,13 @@ extension Etcd3Settings {
     }
 }
 
-/// Makes stores.
+/// Creates DCS clients.
 package enum StoreFactory {
-    /// The user agent by which the servers' logs show us (DCS-057).
+    /// The user agent that appears in the servers' logs (DCS-057).
     static let userAgent = "Patroni/\(PatroniVersion.text) Swift"
 
-    /// Makes a store without contacting any server yet. With `isControl` (patronictl) the store keeps no session, watches
-    /// nothing, and reads the newest state from the servers (DCS-056).
+    /// Creates a client without contacting any server. If `isControl` is true (patronictl), the client has no session
+    /// and no watch, and always reads the latest state from the servers (DCS-056).
     package static func make(
         configuration: AgentConfiguration, isControl: Bool, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
@@ -36,7 +36,7 @@ package enum StoreFactory {
             environment: environment)
     }
 
-    /// All groups of the Citus cluster that `configuration` is a part of.
+    /// Creates a client for all groups of the Citus cluster that `configuration` belongs to.
     package static func groups(
         configuration: AgentConfiguration, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
@@ -52,7 +52,7 @@ package enum StoreFactory {
         logger: Logger, environment: [String: String]
     ) throws(StoreFailure) -> any ConfigurationStore & GroupStore {
         let path = ClusterPath(cluster)
-        // A number of the member's own, so that not all begin at the same server.
+        // A member-specific number, so that members do not all start with the same server.
         let seed = configuration.name.text.utf8.reduce(0) { $0 &* 31 &+ Int($1) }
         func leased(_ server: () throws(HTTPFailure) -> any KeyServer) throws(StoreFailure) -> PathStore {
             do throws(HTTPFailure) {
@@ -105,15 +105,16 @@ package enum StoreFactory {
         }
     }
 
-    /// Lets a store log in as `settings` say now, by a new password or certificate; servers and paths stay. Returns what is
-    /// wrong, and the old login is kept then. Files that change by themselves need no call.
+    /// Applies a new password or certificate from `settings`. Servers and paths are unchanged. On failure it returns an
+    /// error message and the old credentials stay in use. Changes to the contents of certificate files are detected
+    /// without this call.
     package static func renewLogin(
         of store: any ConfigurationStore, _ settings: StoreSettings, by deadline: Moment
     ) async -> String? {
         await renewLogin(of: store as? PathStore, settings, by: deadline)
     }
 
-    /// The same for the store of all groups.
+    /// Reloads the credentials of the client for all Citus groups.
     package static func renewLogin(
         of store: any GroupStore, _ settings: StoreSettings, by deadline: Moment
     ) async -> String? {

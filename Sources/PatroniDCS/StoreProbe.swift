@@ -1,4 +1,4 @@
-// What `patroni preflight` asks a store besides its keys: the time, and this member's rights.
+// The DCS checks of `patroni preflight` that do not involve keys: clock skew and this member's permissions.
 
 import Logging
 import PatroniClusterModel
@@ -7,23 +7,23 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// Questions that no agent asks while it works.
+/// Diagnostic queries that a running agent never makes.
 package enum StoreProbe {
     package enum Clock: Sendable, Equatable {
-        /// Our clock minus the server's.
+        /// The local clock minus the server's clock.
         case difference(Duration)
-        /// The store is on this machine.
+        /// The DCS is on this host.
         case sameMachine
         case unknown
     }
 
-    /// Compares the clocks by the date of the server's answer.
+    /// Compares the local clock with the `Date` header of a server response.
     package static func clock(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment
     ) async -> Clock {
         switch configuration.store {
         case .embedded: return .sameMachine
-        // ZooKeeper doesn't say what time it is.
+        // ZooKeeper does not report its time.
         case .zookeeper: return .unknown
         case .consul(let settings):
             var tls = settings.tls
@@ -43,21 +43,21 @@ package enum StoreProbe {
             guard let access = try? KubernetesAccess.find(settings, environment: ProcessEnvironment.read()) else {
                 return .unknown
             }
-            // A refusal has a date, too.
+            // An error response also has a `Date` header.
             let found = await difference(access.server.url + "/version", tls: access.tls, time: time, by: deadline)
             return found.map(Clock.difference) ?? .unknown
         }
     }
 
-    /// What the API server says about our rights.
+    /// The result of checking this member's RBAC permissions.
     package enum Rights: Sendable {
-        /// This store has no rights to ask about.
+        /// This DCS type has no permissions to check.
         case none
         case unknown(StoreFailure)
         case known(missing: [KubernetesRight], of: [KubernetesRight], account: KubernetesAccount)
     }
 
-    /// Asks the API server about each verb; it answers for the account that asks.
+    /// Queries the API server for each required permission of the authenticated account.
     package static func rights(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment,
         environment: [String: String] = ProcessEnvironment.read()
@@ -98,13 +98,13 @@ package enum StoreProbe {
         guard let answer = try? await transport.send(HTTPRequest(.get, url), by: end),
             let theirs = answer.header("Date").flatMap(WallTime.init(httpDate:))
         else { return nil }
-        // The date has whole seconds only, so half a second is added: the mean of what was cut off.
+        // The header is truncated to whole seconds, so add half a second, the average truncation error.
         return time.wallTime - (theirs + .milliseconds(500))
     }
 }
 
 extension Logger {
-    /// For questions whose failures the caller reports itself.
+    /// A logger for requests whose failures the caller reports itself.
     static var silent: Logger {
         var logger = Logger(label: "patroni.dcs")
         logger.logLevel = .critical
@@ -113,7 +113,7 @@ extension Logger {
 }
 
 extension WallTime {
-    /// As HTTP writes it: `Sun, 06 Nov 1994 08:49:37 GMT`.
+    /// Parses an HTTP date such as `Sun, 06 Nov 1994 08:49:37 GMT`.
     init?(httpDate text: String) {
         let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
         let words = text.split(separator: " ")
@@ -125,7 +125,7 @@ extension WallTime {
 }
 
 extension KubernetesLogin {
-    /// The token, if the login is one. Blocking, for a small file in memory.
+    /// The bearer token, if these credentials use one. It can block on reading a small in-memory file.
     fileprivate var text: String? {
         switch self {
         case .token(let text): text

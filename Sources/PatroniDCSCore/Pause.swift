@@ -1,14 +1,15 @@
-// How long to wait after failures in a row: requests and streams to all stores come back by the same measure.
+// The exponential backoff that requests and watch streams of every DCS type use after consecutive failures.
 
 extension Duration {
-    /// `first`, and then twice as long after each further failure, up to `longest`.
+    /// Returns `first` after one failure and doubles the delay after each further failure, up to `longest`.
     package static func pause(after failures: Int, first: Duration = .milliseconds(100), upTo longest: Duration)
         -> Duration
     {
         min(longest, first * (1 << min(max(0, failures - 1), 16)))
     }
 
-    /// Where nothing is urgent the waits grow longer: after an outage, leaders come back first.
+    /// Returns a delay with a higher cap for requests that are not urgent, so that leaders reconnect first after an
+    /// outage.
     package static func pause(after failures: Int, isUrgent: Bool) -> Duration {
         pause(after: failures, upTo: .seconds(isUrgent ? 1 : 4))
     }

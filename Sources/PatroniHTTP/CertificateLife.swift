@@ -1,11 +1,12 @@
-// How long certificates are valid. An expired one breaks connections at once, so operators are warned long before.
+// Checks the validity periods of certificates. An expired one breaks connections immediately, so a warning is issued
+// well in advance.
 
 import NIOSSL
 import PatroniConfiguration
 import PatroniSupport
 import SystemPackage
 
-/// A certificate of ours that has expired, or soon will.
+/// A configured certificate that has expired, will expire soon or is not yet valid.
 package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
     /// The setting that names the file.
     package var setting: String
@@ -15,13 +16,13 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
 
     package var description: String { "\(setting): the certificate in \(file) \(reason)" }
 
-    /// Checks the files that the configuration names. Files that can't be read are left out: the code that uses them reports
-    /// that. Blocking.
+    /// Checks the certificate files in the configuration. Unreadable files are skipped, because the code that uses them
+    /// reports that. This call blocks.
     package static func find(in local: AgentConfiguration, at now: WallTime) -> [CertificateProblem] {
         var found: [CertificateProblem] = []
         for (setting, file, isBundle) in files(local) where !found.contains(where: { $0.file == file }) {
             guard let all = try? NIOSSLCertificate.fromPEMFile(file.string) else { continue }
-            // A bundle of authorities may hold expired ones that are not needed any more.
+            // A CA bundle can contain expired certificates that are no longer needed.
             let life =
                 isBundle ? all.map(CertificateLife.init).max { $0.end < $1.end } : all.first.map(CertificateLife.init)
             guard let life, let reason = life.problem(at: now) else { continue }
@@ -47,7 +48,7 @@ package struct CertificateProblem: Sendable, Hashable, CustomStringConvertible {
 }
 
 extension StoreSettings {
-    /// The section whose TLS settings name the client's certificate files.
+    /// The configuration section and the TLS settings of the DCS client, if it uses certificate files.
     fileprivate var client: (section: String, tls: ClientTLSSettings)? {
         switch self {
         case .consul(let settings): ("consul", settings.tls)
@@ -59,7 +60,7 @@ extension StoreSettings {
     }
 }
 
-/// The time in which a certificate is valid.
+/// The validity period of a certificate.
 package struct CertificateLife: Sendable, Hashable {
     package var start: WallTime
     package var end: WallTime
@@ -82,8 +83,8 @@ package struct CertificateLife: Sendable, Hashable {
 
     package func isGood(at now: WallTime) -> Bool { start <= now && now < end }
 
-    /// Nil while it is valid for long. A warning in the last fifth of a short life is soon enough: programs renew such
-    /// certificates.
+    /// Returns a warning, or nil if the certificate is valid and not close to expiry. For a short-lived certificate the
+    /// warning starts only in the last fifth of its lifetime, because such certificates are renewed automatically.
     func problem(at now: WallTime) -> String? {
         if now < start { return "is good only from \(start.iso8601()) on: is the clock right?" }
         if now >= end { return "expired on \(end.iso8601())" }

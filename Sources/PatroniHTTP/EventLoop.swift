@@ -1,9 +1,9 @@
-// The one event loop of the process: servers and clients share it, so that the agent stays small.
+// The single event loop of the process. Servers and clients share it to keep the agent's footprint small.
 
 import NIOPosix
 
-/// Where all network traffic of this process runs.
+/// The event loop that handles all network traffic of this process.
 package enum PatroniEventLoop {
-    /// One thread, made at first use and kept until the process ends.
+    /// A single thread, created on first use and kept until the process exits.
     package static let shared = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 }

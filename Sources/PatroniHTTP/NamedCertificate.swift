@@ -1,13 +1,14 @@
-// A client certificate with a common name, which etcd takes for a login.
+// Detects a client certificate with a common name, which etcd interprets as a username.
 
 import NIOSSL
 import PatroniConfiguration
 import SystemPackage
 
-/// Where etcd checks certificates and has logins on, it refuses every request of its third API over HTTP with such a certificate,
-/// even one with a valid login.
+/// If etcd verifies client certificates and has authentication enabled, it rejects every v3 HTTP request with such a
+/// certificate, even if the request has valid credentials.
 package enum NamedCertificate {
-    /// A warning for the start and for `patroni preflight`; nil: there is no such certificate beside a login. Blocking.
+    /// Returns a warning for startup and `patroni preflight` if such a certificate is configured together with
+    /// credentials. This call blocks.
     package static func warning(_ store: StoreSettings) -> String? {
         guard case .etcd3(let settings) = store, settings.credentials != nil,
             let file = settings.tls.identity?.certificateFile,
@@ -19,7 +20,7 @@ package enum NamedCertificate {
             + " (--client-cert-auth) it refuses every login with it. Use one without a common name"
     }
 
-    /// The library tells the name only in its description.
+    /// NIOSSL exposes the common name only in the certificate's description.
     private static func commonName(of certificate: NIOSSLCertificate) -> String? {
         let fields = "\(certificate)".split(separator: ";")
         let key = "common_name="

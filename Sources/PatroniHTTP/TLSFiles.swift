@@ -1,16 +1,16 @@
-// Certificates and keys from their files, for the server and the client alike.
+// Loads certificates and keys for both the server and the client.
 
 import NIOSSL
 import PatroniConfiguration
 import SystemPackage
 
-/// A certificate or key that can't be used; the sentence names the file.
+/// An unusable certificate or key. The explanation names the file.
 struct TLSFileError: Error {
     var explanation: String
 }
 
 enum TLSFiles {
-    /// `what` names the file for the operator: the setting, or "client certificate".
+    /// `what` identifies the file in error messages, either by its setting or as "client certificate".
     static func certificates(_ file: FilePath, _ what: String) throws(TLSFileError) -> [NIOSSLCertificate] {
         do {
             let found = try NIOSSLCertificate.fromPEMFile(file.string)

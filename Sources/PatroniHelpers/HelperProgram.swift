@@ -1,4 +1,4 @@
-// Programs that Patroni's configurations name beside the agent: the agent's own executable under other names.
+// The helper commands that Patroni configurations refer to. They are the agent's executable under other names.
 
 import ArgumentParser
 import Glibc
@@ -6,19 +6,19 @@ import Logging
 import PatroniPlatform
 import SystemPackage
 
-/// The program that `patroni` becomes when it is started by one of these names (TOOL-004 to TOOL-006).
+/// The helper that the executable runs when it is invoked under one of these names (TOOL-004 to TOOL-006).
 package enum HelperProgram: String, Sendable, CaseIterable {
     case barman = "patroni_barman"
     case walERestore = "patroni_wale_restore"
     case aws = "patroni_aws"
 
-    /// Recognizes the program by the path that the process was started with.
+    /// Identifies the helper by the path with which the process was invoked.
     package init?(startedAs path: String?) {
         guard let name = path.map({ FilePath($0).fileName }) else { return nil }
         self.init(rawValue: String(name))
     }
 
-    /// Runs the command line, and ends the process.
+    /// Runs the helper with the process's arguments and exits.
     package func start() -> Never {
         AsyncMain.run { [self] in
             var options = LogOptions()
@@ -30,8 +30,8 @@ package enum HelperProgram: String, Sendable, CaseIterable {
     }
 
     func status(of arguments: [String]) async -> Int32 {
-        // The agent passes `--connstring=` when there is no leader. The parser wants an empty value as an argument of
-        // its own.
+        // The agent passes `--connstring=` if there is no leader. ArgumentParser requires an empty value to be a
+        // separate argument.
         let arguments = arguments.flatMap { word in
             word.hasPrefix("--") && word.firstIndex(of: "=") == word.indices.last
                 ? [String(word.dropLast()), ""] : [word]
@@ -46,12 +46,13 @@ package enum HelperProgram: String, Sendable, CaseIterable {
 
 /// A parsed command line.
 protocol HelperCommand: ParsableCommand {
-    /// Runs the command, and returns the exit status.
+    /// Runs the command and returns the exit status.
     func carryOut() async -> Int32
 }
 
 extension ParsableCommand {
-    /// Wrong arguments end with status 2, as with Patroni's programs; a missing command with 255 (TOOL-033).
+    /// Parses and runs a command line and returns the exit status. Invalid arguments return 2, as in Patroni, and a
+    /// missing subcommand returns 255 (TOOL-033).
     static func status(of arguments: [String]) async -> Int32 {
         do {
             var parsed = try parseAsRoot(arguments)

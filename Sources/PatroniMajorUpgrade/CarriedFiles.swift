@@ -1,10 +1,11 @@
-// Copies everything in a data directory that is not the database itself: configuration, certificates, links. Blocking.
+// Copies everything in a data directory except the database itself, such as configuration files, certificates and
+// links. All functions block.
 
 import Glibc
 import PatroniPlatform
 import SystemPackage
 
-/// The configuration can refer to any file, so only what is known to belong to the old server is left behind.
+/// The configuration can refer to any file, so only files that are known to belong to the old server are excluded.
 struct CarriedFiles: Sendable {
     let old: FilePath
     let new: FilePath
@@ -17,7 +18,7 @@ struct CarriedFiles: Sendable {
         "pg_xact",
     ]
 
-    /// The state of the old server and of the agent.
+    /// The state files of the old server and of the agent.
     private static let state: Set<String> = [
         "PG_VERSION", "postmaster.opts", "postmaster.pid", "current_logfiles", "backup_label", "backup_label.old",
         "backup_manifest", "backup_manifest.tmp", "tablespace_map", "tablespace_map.old", "standby.signal",
@@ -26,13 +27,13 @@ struct CarriedFiles: Sendable {
         "patroni.dynamic.json", "patroni.lease", "patroni.others", "patroni.promoting", "patroni.seal",
     ]
 
-    /// initdb's versions of these must never take effect, even if the old directory has no such file.
+    /// Files that initdb generates. Its versions must never take effect, even if the old directory has no such file.
     private static let generated = ["pg_hba.conf", "pg_ident.conf", "postgresql.conf"]
 
-    /// Larger files, such as core dumps, get a hard link instead of a copy.
+    /// The size above which files, such as core dumps, are hard-linked instead of copied.
     private static let copyLimit = 16 << 20
 
-    /// Can be repeated. Symbolic links are re-created and never written through.
+    /// Copies the files. This is idempotent. Symbolic links are re-created and never followed.
     func copy() throws(FileError) {
         for name in Self.generated { try DurableFile.remove(new.appending(name)) }
         for name in try FileReading.names(in: old)
@@ -64,7 +65,7 @@ struct CarriedFiles: Sendable {
             do throws(FileError) {
                 try FileCopy.make(target, from: source, first: .max)
             } catch  where error.isNotFound && error.path == source {
-                // A temporary file of the running server or the agent.
+                // The file was a temporary file of the running server or the agent and has been removed.
                 return
             }
             try FileOwnership.setMode(mode, of: target)
@@ -72,7 +73,7 @@ struct CarriedFiles: Sendable {
         }
     }
 
-    /// The bytes that a copy of a file or directory needs. Links inside it are not followed.
+    /// Returns the number of bytes that a copy of a file or directory needs. Symbolic links are not followed.
     static func size(of path: FilePath) -> UInt64 {
         var status = stat()
         guard lstat(path.string, &status) == 0 else { return 0 }

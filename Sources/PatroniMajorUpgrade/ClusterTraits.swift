@@ -1,4 +1,4 @@
-// What a new database cluster has to have in common with the old one, for pg_upgrade to accept both.
+// The initdb settings that must match between the old and the new cluster for pg_upgrade to accept them.
 
 import PatroniPostgres
 
@@ -7,7 +7,7 @@ struct ClusterTraits: Sendable, Hashable {
     var collation: String
     var characterType: String
     var hasChecksums: Bool
-    /// In megabytes.
+    /// The WAL segment size in megabytes.
     var segmentSize: Int64
     var superuser: String
 
@@ -18,7 +18,7 @@ struct ClusterTraits: Sendable, Hashable {
          FROM pg_database WHERE datname = 'template0'
         """
 
-    /// Nil when the answer is not one of this query.
+    /// Returns nil if the row is not a result of ``query``.
     init?(_ row: SQLRow) {
         guard let encoding = row["encoding"], let collation = row["datcollate"], let type = row["datctype"],
             let segment = row.int("segment"), let superuser = row["superuser"]
@@ -31,7 +31,7 @@ struct ClusterTraits: Sendable, Hashable {
         self.superuser = superuser
     }
 
-    /// For initdb of this version. The `pg_hba.conf` that it writes admits nobody.
+    /// Returns the options for initdb of the given version. The generated `pg_hba.conf` rejects all connections.
     func initdbOptions(version: Int) -> [String] {
         var options = [
             "--encoding=\(encoding)", "--lc-collate=\(collation)", "--lc-ctype=\(characterType)",

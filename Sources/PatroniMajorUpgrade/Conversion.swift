@@ -1,4 +1,4 @@
-// Builds the new cluster beside a data directory. The rehearsal and the upgrade both use this code.
+// Builds the new cluster next to a data directory. Both the rehearsal and the real upgrade use this code.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -8,7 +8,7 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// What is upgraded to what.
+/// The cluster to upgrade, and the old and new binaries.
 struct UpgradeSubject: Sendable {
     var configuration: MemberConfiguration
     var facts: UpgradeFacts
@@ -17,7 +17,7 @@ struct UpgradeSubject: Sendable {
     var newVersion: Int
     var time: any TimeSource
 
-    /// Creates an empty cluster that pg_upgrade accepts as a counterpart of the member's.
+    /// Creates an empty cluster whose initdb settings match the member's, as pg_upgrade requires.
     func initialize(
         _ directory: FilePath, programs: PostgresPrograms, version: Int, options: [String] = [],
         in workspace: UpgradeWorkspace, by deadline: Moment
@@ -33,15 +33,16 @@ struct UpgradeSubject: Sendable {
 /// An empty cluster of the new version that has started once with the member's configuration.
 struct Conversion: Sendable {
     let subject: UpgradeSubject
-    /// The member's own, or that of a rehearsal.
+    /// The member's real layout, or that of a rehearsal.
     let layout: UpgradeLayout
     let server: IsolatedServer
     let offer: VersionOffer
-    /// Sentences about settings that the new version will not use.
+    /// Messages about settings that the new version will not use.
     let omissions: [String]
     private let timeline: UpgradeTimeline
 
-    /// Does not affect the old server, which can be running. `lastTimeline`: the highest one that the DCS has recorded.
+    /// Creates the empty cluster without affecting the old server, which can be running. `lastTimeline` is the highest
+    /// timeline recorded in the DCS.
     init(
         _ subject: UpgradeSubject, in layout: UpgradeLayout, lastTimeline: Timeline?, by deadline: Moment
     ) async throws(JobFailure) {
@@ -78,8 +79,8 @@ struct Conversion: Sendable {
         try await server.run(.configured, by: deadline)
     }
 
-    /// Fills the new cluster from the stopped old one, starts it once more, and marks it as converted. The old cluster stays
-    /// usable, because no table has been written to.
+    /// Runs pg_upgrade from the stopped old cluster, starts the new cluster once more, and marks it as converted. The
+    /// old cluster remains usable, because no table has been modified.
     func run(by deadline: Moment) async throws(JobFailure) -> (database: ConvertedDatabase, result: ConversionResult) {
         let (configuration, facts, staged) = (subject.configuration, subject.facts, server.data)
         let old = try await configuration.isolatedServer(
@@ -87,7 +88,7 @@ struct Conversion: Sendable {
         ).server
         let last = try await control(of: old, by: deadline)
         let output = try await PgUpgrade(old: old, new: server, superuser: facts.traits.superuser).run(by: deadline)
-        // ALTER SYSTEM was possible until the old server stopped.
+        // The files are copied again, because ALTER SYSTEM could have changed them until the old server stopped.
         try await configuration.copyFiles(to: staged, for: server.programs, by: deadline)
         let current = try await control(of: server, by: deadline)
         guard current.timeline == timeline.number, let oldTimeline = last.timeline, let checkpoint = last.checkpoint
@@ -120,7 +121,8 @@ struct Conversion: Sendable {
         } catch { throw JobFailure(error.description) }
     }
 
-    /// pg_upgrade's `delete_old_cluster.sh` is not kept: after the exchange it would delete the new cluster. Blocking.
+    /// Saves pg_upgrade's output and SQL scripts. `delete_old_cluster.sh` is discarded, because after the swap it would
+    /// delete the new cluster. This call blocks.
     private func saveReport(_ output: String) throws(FileError) {
         let (workspace, report) = (layout.workspace.path, layout.report)
         try FileTree.remove(report)

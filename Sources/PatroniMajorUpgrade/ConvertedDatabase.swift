@@ -1,4 +1,4 @@
-// A complete new cluster beside the data directory: the exchange of the two, and the way back until then.
+// Swaps a completed new cluster with the data directory, or rolls the upgrade back before the swap.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -8,23 +8,23 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// Written into the workspace once pg_upgrade or the base backup has succeeded. From then on only the DCS can decide which of the
-/// two clusters is valid.
+/// A marker that is written to the workspace after pg_upgrade or the base backup has succeeded. From then on, only the
+/// DCS determines which of the two clusters is valid.
 struct ConvertedDatabase: Sendable, Hashable {
     var identifier: SystemIdentifier
     var oldVersion: Int
     /// The directory of the new binaries.
     var programs: FilePath
-    /// The name that the old data directory gets. Earlier releases did not record it.
+    /// The path to which the old data directory is renamed. Earlier releases did not record it.
     var retired: FilePath?
-    /// The target of the link `pg_wal`.
+    /// The target of the `pg_wal` symbolic link.
     var walDirectory: FilePath?
-    /// Nil: the old data are kept until the operator deletes them.
+    /// What to delete of the old data, or nil to keep it until the operator deletes it.
     var disposal: RetiredData.Disposal?
 
     static func marker(_ layout: UpgradeLayout) -> FilePath { layout.workspace.path.appending("converted") }
 
-    /// Blocking.
+    /// Reads the marker, or returns nil if it is missing or invalid. This call blocks.
     static func read(in layout: UpgradeLayout) -> ConvertedDatabase? {
         guard let text = try? FileReading.text(marker(layout)), let json = try? JSON.parse(text),
             let identifier = json["identifier"]?.string.flatMap(SystemIdentifier.init),
@@ -37,7 +37,7 @@ struct ConvertedDatabase: Sendable, Hashable {
             disposal: json["disposal"]?.string.flatMap(RetiredData.Disposal.init))
     }
 
-    /// Blocking.
+    /// Writes the marker durably. This call blocks.
     func write(in layout: UpgradeLayout) throws(FileError) {
         let json: JSONObject = [
             "identifier": .string(identifier.text), "old_version": .int(Int64(oldVersion)),
@@ -49,8 +49,8 @@ struct ConvertedDatabase: Sendable, Hashable {
         try DurableFile.syncDirectory(layout.data.removingLastComponent())
     }
 
-    /// Makes the new cluster the data directory, and returns where the old one is. Can be repeated after an interruption at any
-    /// point. `current`: the directory of the binaries in use. Blocking.
+    /// Makes the new cluster the data directory and returns the new path of the old one. It can be repeated after an
+    /// interruption at any point. `current` is the directory of the binaries in use. This call blocks.
     func exchange(in layout: UpgradeLayout, programs current: FilePath) throws(FileError) -> FilePath {
         var old = retired ?? layout.sibling("-old-\(oldVersion)")
         let staged = layout.staged
@@ -73,9 +73,11 @@ struct ConvertedDatabase: Sendable, Hashable {
 }
 
 extension UpgradeLayout {
-    /// Ends the upgrade's processes, makes the old cluster startable again and removes the new one. Can be repeated.
+    /// Terminates the upgrade's processes, makes the old cluster startable again and removes the new one. This is
+    /// idempotent.
     func withdraw(time: any TimeSource) async throws(JobFailure) {
-        // Cleanup has to complete even if the job was cancelled, and no wait lasts in a cancelled task.
+        // Cleanup must complete even if the job was cancelled. It runs as a child job, because waits return immediately
+        // in a cancelled task.
         try await ChildJob { () async throws(JobFailure) in try await removeNewCluster(time: time) }.finish()
     }
 
@@ -92,7 +94,8 @@ extension UpgradeLayout {
             try DurableFile.remove(marker)
             try StagedTablespaces(self).removeLeftovers()
         }
-        // Without a version the removal could not tell the new cluster's tablespace files from the old ones.
+        // Without a version, the removal could not distinguish the new cluster's tablespace files from the old
+        // cluster's.
         if await offPool({ DataDirectoryVersion.read(staged) }) != nil {
             do throws(RemovalError) { _ = try await DataDirectoryRemoval.remove(staged) } catch {
                 throw JobFailure("could not remove \"\(staged)\": \(error)")
@@ -104,8 +107,8 @@ extension UpgradeLayout {
         }
     }
 
-    /// pg_upgrade renames the control file before it links the first table. The old cluster is intact as long as the new one has
-    /// not served a client. Blocking.
+    /// Restores the control file, which pg_upgrade renames before it links the first table. The old cluster is intact
+    /// as long as the new one has not served a client. This call blocks.
     func restoreControlFile() throws(FileError) {
         let (control, disabled) = (data.appending("global/pg_control"), data.appending("global/pg_control.old"))
         if !FileReading.exists(control), FileReading.exists(disabled) {

@@ -1,4 +1,4 @@
-// A server that an upgrade runs with the member's real configuration, but without any effect on the outside.
+// A server that an upgrade runs with the member's real configuration but without external side effects.
 
 import PatroniPlatform
 import PatroniPorts
@@ -8,11 +8,11 @@ import SystemPackage
 
 struct IsolatedServer: Sendable {
     enum Access: Sendable {
-        /// The workspace's own authentication file, on a private socket.
+        /// The server listens on a private socket and uses the workspace's authentication file.
         case upgradeOnly
-        /// The member's `pg_hba.conf` and TLS settings, on a private socket.
+        /// The server listens on a private socket and uses the member's `pg_hba.conf` and TLS settings.
         case configured
-        /// The same, and on an unused TCP port.
+        /// Like `configured`, but the server also listens on an unused TCP port.
         case listening(host: String, port: Int)
     }
 
@@ -22,22 +22,23 @@ struct IsolatedServer: Sendable {
     let workspace: UpgradeWorkspace
     /// The settings that the agent passes on the command line, where they override `postgresql.auto.conf`.
     let controlled: [(name: String, value: String)]
-    /// The cluster might return to this data directory, so WAL that is not archived yet has to stay.
+    /// Whether unarchived WAL must be kept, because the cluster might return to this data directory.
     let preservesArchiveQueue: Bool
 
-    /// Relative to the workspace.
+    /// The name of the configuration file, relative to the workspace.
     var configurationName: String { "postgresql-\(version).conf" }
 
-    /// For pg_ctl and pg_upgrade, which pass the text to a shell. PostgreSQL still validates the values that these override.
+    /// Returns the server options for pg_ctl and pg_upgrade, which pass them to a shell. PostgreSQL still validates the
+    /// values that they override.
     func options(_ access: Access) -> String {
         var settings =
             controlled + [
                 ("config_file", configurationName), ("data_directory", data.string),
                 ("external_pid_file", "pg_stat_tmp/isolated.pid"), ("logging_collector", "off"),
                 ("log_destination", "stderr"), ("synchronous_standby_names", ""),
-                // No subscription, scheduler or other background worker runs.
+                // These settings prevent subscriptions, schedulers and other background workers from running.
                 ("max_worker_processes", "0"), ("max_logical_replication_workers", "0"),
-                // The live server has the host's memory.
+                // Memory use is kept low, because the production server is using the host's memory.
                 ("shared_buffers", "128MB"), ("huge_pages", "off"),
                 preservesArchiveQueue ? ("archive_command", "") : ("archive_mode", "off"),
             ]

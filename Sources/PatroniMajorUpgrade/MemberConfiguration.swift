@@ -20,12 +20,12 @@ struct MemberConfiguration: Sendable {
             .pushing(server.settings.customConfigurationFile ?? server.files.baseConfiguration)
     }
 
-    /// Blocking.
+    /// Reads the operator's configuration files in `directory`. This call blocks.
     private func settingsFiles(in directory: FilePath) -> SettingsFiles {
         SettingsFiles([layout.relocating(baseFile, to: directory), directory.appending("postgresql.auto.conf")])
     }
 
-    /// Blocking.
+    /// Whether `recovery_min_apply_delay` is set. Reading this property blocks.
     var isDelayedReplica: Bool {
         let name = "recovery_min_apply_delay"
         let configured = ServerParameters.recoveryConfiguration(server)[name].map { [$0] } ?? []
@@ -33,8 +33,8 @@ struct MemberConfiguration: Sendable {
             .contains { ParameterNumber.integer($0, unit: "ms") != 0 }
     }
 
-    /// Copies the member's files into `directory` and disables the settings in them that `programs` do not have. Returns the
-    /// names of those settings.
+    /// Copies the member's files into `directory` and comments out the settings that `programs` do not support. Returns
+    /// the names of those settings.
     @discardableResult
     func copyFiles(
         to directory: FilePath, for programs: PostgresPrograms, by deadline: Moment

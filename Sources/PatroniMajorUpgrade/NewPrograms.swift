@@ -1,4 +1,4 @@
-// Finds the programs of another major version on this machine.
+// Finds the binaries of another major version on this host.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -7,7 +7,7 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// Programs that a major upgrade needs beside PostgreSQL's everyday ones.
+/// The additional binaries that a major upgrade needs.
 enum UpgradeProgram: String, CaseIterable {
     case upgrade = "pg_upgrade"
     case vacuum = "vacuumdb"
@@ -23,12 +23,12 @@ extension PostgresPrograms {
         binDirectory.appending(program.rawValue).string
     }
 
-    /// Where programs of `version` usually are on a machine on which these belong to `old`: packages have the number in
-    /// their paths.
+    /// Returns the usual directories for the binaries of `version`, given that these binaries are of version `old`.
+    /// Packages include the version in their paths.
     func likelyFolders(of version: Int, insteadOf old: Int) -> [FilePath] {
         let parts = binDirectory.components.map(\.string)
         let renamed = parts.map { part -> String in
-            // `17`, `pgsql-17` and `postgresql17`, but not the 17 of `2017`.
+            // This matches `17`, `pgsql-17` and `postgresql17`, but not `2017`.
             guard part.hasSuffix(String(old)), part.dropLast(String(old).count).last?.isNumber != true else {
                 return part
             }
@@ -38,8 +38,8 @@ extension PostgresPrograms {
         return [beside, FilePath("/usr/lib/postgresql/\(version)/bin"), FilePath("/usr/pgsql-\(version)/bin")]
     }
 
-    /// These programs in the version that is wanted: at the place that is given, else where they usually are. Nil: not there.
-    /// Names that `bin_name` gives to the programs count there, too.
+    /// Returns the binaries of `version` from the given directory or the usual ones, or nil if they are not found.
+    /// Custom names from `bin_name` also apply to them.
     func ofVersion(_ version: Int, insteadOf old: Int, in given: String?, by deadline: Moment) async
         -> PostgresPrograms?
     {
@@ -52,7 +52,7 @@ extension PostgresPrograms {
         return nil
     }
 
-    /// The binaries that `question` names. Throws if this host lacks them.
+    /// Returns the binaries that the upgrade request specifies. Throws if they are not installed on this host.
     func target(
         of question: UpgradeQuestion, from old: Int, by deadline: Moment
     ) async throws(JobFailure) -> PostgresPrograms {
@@ -64,7 +64,7 @@ extension PostgresPrograms {
         return await found.located()
     }
 
-    /// The same binaries with their directory, which pg_upgrade requires even if they are found through `PATH`.
+    /// Returns the same binaries with an explicit directory, which pg_upgrade requires even if they are on `PATH`.
     func located() async -> PostgresPrograms {
         guard binDirectory.isEmpty else { return self }
         let server = path(.postgres)
@@ -74,7 +74,8 @@ extension PostgresPrograms {
         return located
     }
 
-    /// The names that this version's server rejects. Names with a dot belong to extensions and are always accepted.
+    /// Returns the setting names that this version rejects. Names with a dot belong to extensions and are always
+    /// accepted.
     func unknownSettings(among names: Set<String>, by deadline: Moment) async throws(JobFailure) -> Set<String> {
         func accepts(_ name: String) async throws(JobFailure) -> Bool {
             let result: ProgramResult
@@ -88,7 +89,7 @@ extension PostgresPrograms {
         let listed = await ConfiguredValues.known(self, by: deadline)
         var unknown: Set<String> = []
         for name in names where !name.contains(".") && !listed.contains(name.lowercased()) {
-            // Every version has "port", so its success shows that the failure is about the name.
+            // Every version has "port", so if that lookup succeeds, the failure was caused by the name.
             if try await !accepts(name), try await accepts("port") { unknown.insert(name) }
         }
         return unknown

@@ -11,7 +11,8 @@ struct PgUpgrade: Sendable {
     let new: IsolatedServer
     let superuser: String
 
-    /// Session settings for PostgreSQL's tools. They override the timeouts and defaults of the server, database and role.
+    /// Returns session settings for PostgreSQL's tools. They override the timeouts and defaults of the server, database
+    /// and role.
     static func environment(version: Int) -> [String: String] {
         ["PGOPTIONS": SessionParameters(version: version * 10000).options + " -c role=none"]
     }
@@ -33,7 +34,7 @@ struct PgUpgrade: Sendable {
         throw JobFailure("pg_upgrade: \(Self.complaint(result, await offPool { details() }))")
     }
 
-    /// The output after the last successful step, in one line, followed by `details`.
+    /// Returns the output after the last successful step as one line, followed by `details`.
     static func complaint(_ result: ProgramResult, _ details: [String]) -> String {
         let lines = (result.output + "\n" + result.errorOutput).split(whereSeparator: \.isNewline)
             .map(\.trimmed)
@@ -48,7 +49,7 @@ struct PgUpgrade: Sendable {
         return text.isEmpty ? "\(result.ending)" : String(text.prefix(1500))
     }
 
-    /// The paragraphs that follow a step whose result is "notice" or "warning". For display only.
+    /// Returns the paragraphs that follow a step whose result is "notice" or "warning". They are only displayed.
     static func advice(in output: String) -> [String] {
         var sections: [[String]] = []
         var isInside = false
@@ -65,15 +66,15 @@ struct PgUpgrade: Sendable {
         return sections.map { $0.joined(separator: " ") }
     }
 
-    /// For display only. Statements are left out, because they can contain password hashes.
+    /// Returns the error lines for display. Statements are omitted, because they can contain password hashes.
     static func errorLines(_ text: String) -> [String] {
         text.split(whereSeparator: \.isNewline)
             .filter { line in ["error:", "ERROR:", "FATAL:"].contains { line.contains($0) } }
             .map { Redaction.text($0.trimmed) }
     }
 
-    /// pg_upgrade only names its logs and lists, which are deleted with the new cluster. Before version 15 it writes them to its
-    /// working directory. Blocking.
+    /// Extracts details from the logs and lists that pg_upgrade refers to, because they are deleted with the new
+    /// cluster. Before version 15, it writes them to its working directory. This call blocks.
     private func details() -> [String] {
         func entries(_ directory: FilePath) -> [FilePath] {
             ((try? FileReading.names(in: directory)) ?? []).map { directory.appending($0) }
@@ -88,7 +89,7 @@ struct PgUpgrade: Sendable {
             let end = (try? FileReading.end(of: file, atMost: 4096)) ?? []
             let text = String(decoding: end, as: UTF8.self)
             guard let error = Self.errorLines(text).last else { return [] }
-            // pg_restore names the object in a line of its own, and the file's name has the database's OID.
+            // pg_restore reports the object on a separate line, and the file name contains the database's OID.
             let object = text.split(whereSeparator: \.isNewline).last { $0.contains("from TOC entry") }
             guard let object, let oid = file.stem?.split(separator: "_").last else { return [error] }
             return ["\(error) (in the database with OID \(oid); \(object))"]

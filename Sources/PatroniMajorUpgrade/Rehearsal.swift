@@ -10,14 +10,14 @@ import SystemPackage
 
 struct Rehearsal: Sendable {
     let subject: UpgradeSubject
-    /// How the agent reaches the real server.
+    /// The agent's connection string for the real server.
     let login: ConnectionString
 
     private var layout: UpgradeLayout { subject.configuration.layout.rehearsal }
     private var facts: UpgradeFacts { subject.facts }
 
-    /// Adds its findings to `report`, and leaves nothing behind. A replica only starts the new version with its own
-    /// configuration, because its schema will come from the primary.
+    /// Runs the rehearsal, adds its findings to `report` and cleans up. A replica only starts the new version with its
+    /// own configuration, because its schema will come from the primary.
     func run(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
         try await Self.remove(layout, time: subject.time)
         do throws(JobFailure) { try await perform(&report, by: deadline) } catch {
@@ -36,7 +36,7 @@ struct Rehearsal: Sendable {
         try await copySchema(by: deadline)
         let began = subject.time.now
         let (database, result) = try await conversion.run(by: deadline)
-        // The real upgrade also stops and starts the server, and writes to the DCS.
+        // Two seconds are added, because the real upgrade also stops and starts the server and writes to the DCS.
         report.pause = subject.time.now - began + .seconds(2)
         for text in result.advice { report.note(.notice, text) }
         try await logIn(to: conversion.server, by: deadline)
@@ -77,7 +77,7 @@ struct Rehearsal: Sendable {
                 with: programs, environment: environment, by: deadline)
             for name in facts.databases {
                 try await dump(.dump, name, ["--schema-only", "--format=custom", "--compress=0"], by: deadline)
-                // initdb has created these two, and a session cannot drop its own database.
+                // initdb has already created these two databases, and a session cannot drop its own database.
                 let options =
                     (["template1", "postgres"].contains(name) ? ["--clean"] : [])
                     + ["--dbname=\(name == "template1" ? "postgres" : "template1")"]
@@ -108,7 +108,7 @@ struct Rehearsal: Sendable {
             by: deadline)
     }
 
-    /// Logs in as the agent does, through the member's `pg_hba.conf` and TLS settings, but on another port.
+    /// Tests the agent's login with the member's `pg_hba.conf` and TLS settings, but on another port.
     private func logIn(to server: IsolatedServer, by deadline: Moment) async throws(JobFailure) {
         var connection = login
         var access = IsolatedServer.Access.configured
@@ -123,7 +123,7 @@ struct Rehearsal: Sendable {
         try await server.run(access, by: deadline) { () async throws(JobFailure) in
             do throws(SQLError) {
                 let session = try await SQLConnection.open(connection, by: deadline, time: subject.time)
-                // The isolated server has no archiver that would load it.
+                // The archive library is loaded explicitly, because the isolated server has no archiver.
                 if let library = facts.archiveLibrary {
                     _ = try await session.execute("LOAD \(SQLQuoting.literal(library))", by: deadline)
                 }
@@ -132,9 +132,9 @@ struct Rehearsal: Sendable {
         }
     }
 
-    /// Removes everything that a rehearsal in `layout` has created, also if its agent was killed.
+    /// Removes everything that a rehearsal in `layout` has created, even if its agent was killed.
     static func remove(_ layout: UpgradeLayout, time: any TimeSource) async throws(JobFailure) {
-        // Without the marker the withdrawal also accepts a half-finished exchange.
+        // The marker is removed first, so that the rollback also accepts a partially completed swap.
         try await withFiles { () throws(FileError) in
             try DurableFile.remove(ConvertedDatabase.marker(layout))
         }

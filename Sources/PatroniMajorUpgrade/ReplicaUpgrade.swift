@@ -1,4 +1,4 @@
-// Gives a member with the old cluster a base backup of the new one, while its old data stay in place.
+// Upgrades a replica by taking a base backup of the new cluster while its old data stays in place.
 
 import Logging
 import PatroniClusterModel
@@ -21,7 +21,7 @@ struct ReplicaUpgrade: Sendable {
     private var layout: UpgradeLayout { configuration.layout }
     private var oldVersion: Int { configuration.server.version / 10000 }
 
-    /// Why the new cluster does not fit beside the old one; nil if it does. Blocking.
+    /// Returns the reason why the new cluster does not fit next to the old one, or nil if it fits. This call blocks.
     static func spaceShortage(in layout: UpgradeLayout) throws(FileError) -> String? {
         let own = try ["base", "global"].map { layout.data.appending($0) } + layout.outsideDirectories(.wal)
         var needs = [(directory: layout.data, bytes: own.reduce(0) { $0 + CarriedFiles.size(of: $1) })]
@@ -40,8 +40,8 @@ struct ReplicaUpgrade: Sendable {
         return nil
     }
 
-    /// Deletes the old tables. The control file and the configuration stay, so the member still counts as one with the old
-    /// cluster until the exchange.
+    /// Deletes the old tables. The control file and the configuration are kept, so the member still reports the old
+    /// cluster until the swap.
     func discardOldTables() async throws(JobFailure) {
         try await withFiles { () throws(FileError) in
             try FileTree.empty(layout.data.appending("base"))
@@ -49,8 +49,8 @@ struct ReplicaUpgrade: Sendable {
         }
     }
 
-    /// Always uses pg_basebackup, because the backups that other methods restore are of the old cluster. The copy gets this
-    /// member's own configuration files.
+    /// Clones the upgraded leader and applies this member's own configuration files. It always uses pg_basebackup,
+    /// because other methods would restore backups of the old cluster.
     func copy(
         _ leader: ServerAddress, expecting identifier: SystemIdentifier, keepsOldData: Bool
     ) async throws(JobFailure) {
@@ -65,7 +65,7 @@ struct ReplicaUpgrade: Sendable {
         }
         try await configuration.copyFiles(to: staged, for: newPrograms, by: time.now + .seconds(600))
         try await withFiles { () throws(FileError) in
-            // pg_basebackup has copied the primary's mode, and the member's own files were made for this one.
+            // pg_basebackup copied the primary's directory mode, but the member's own files match its previous mode.
             try FileOwnership.setMode(try FileOwnership.of(layout.data)?.mode ?? 0o700, of: staged)
             try StagedTablespaces(layout).finish()
             try ConvertedDatabase(
@@ -84,13 +84,14 @@ struct ReplicaUpgrade: Sendable {
         let configured = creation.baseBackupArguments(connection.withoutPassword().text(version: server.version))
         let sources = await creation.tablespaces(of: leader, [])
         let mappings = try await withFiles { () throws(FileError) -> [String] in
-            // If the leader admits replication connections only, the member's own links name the same directories.
+            // If the leader accepts only replication connections, the member's own tablespace links are used, which
+            // name the same directories.
             let known = try sources.isEmpty ? layout.outsideDirectories(.tablespace).map(\.string) : sources
             return try StagedTablespaces(layout).begin(known.map { ($0, ReplicaCreation.place(of: $0, configured)) })
         }
         var replaced = ["--waldir=", "--tablespace-mapping="]
-        // Without a synchronous standby, commits wait for any receiver. pg_basebackup confirms WAL only if it uses a slot, and
-        // an unfinished base backup must not release a commit.
+        // Without a synchronous standby, any receiver can confirm commits, which an unfinished base backup must not do.
+        // pg_basebackup confirms WAL only if it uses a slot.
         if isStrictlySynchronous { replaced += ["--slot=", "--create-slot"] }
         var arguments = configured.filter { argument in !replaced.contains(where: argument.hasPrefix) }
         if isStrictlySynchronous { arguments.append("--no-slot") }
@@ -99,8 +100,9 @@ struct ReplicaUpgrade: Sendable {
             environment: await ServerConfiguration(server).passfileEnvironment(for: connection), by: .distantFuture)
     }
 
-    /// Records the commits that only this member has, as any reinitialization does. `lastTimeline`: where the old cluster ended.
-    /// Returns nil if the member's timeline is the one that was upgraded. The server must be stopped.
+    /// Preserves the commits that only this member has, as every reinitialization does. `lastTimeline` is the last
+    /// timeline of the old cluster. Returns nil if the member is on the timeline that was upgraded. The server must be
+    /// stopped.
     func keepUnreplicatedCommits(
         _ control: ControlData, comparedWith leader: ServerAddress, lastTimeline: Timeline
     ) async throws(JobFailure) -> LostTail? {

@@ -1,4 +1,4 @@
-// The old data directory after an upgrade, as long as a part of it is still to be deleted.
+// Tracks the old data directory after an upgrade until its deletion is complete.
 
 import PatroniPlatform
 import PatroniPorts
@@ -6,14 +6,14 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// Recorded beside the data directory, so that the deletion survives a restart of the agent. Data without a record are never
-/// deleted.
+/// A record that is stored next to the data directory, so that a pending deletion survives a restart of the agent. Data
+/// without a record is never deleted.
 struct RetiredData: Sendable, Hashable {
     enum Disposal: String, Sendable, Hashable {
-        /// A replica's copy of the old cluster.
+        /// Deletes a replica's entire copy of the old cluster.
         case everything
-        /// The primary's old cluster shares its files with the new one, so it is not a copy. Its directories in the tablespaces
-        /// would make a later base backup fail.
+        /// Deletes only the old tablespace directories, which would make a later base backup fail. This applies to the
+        /// primary, whose old cluster shares its files with the new one.
         case tablespaces
     }
 
@@ -22,7 +22,7 @@ struct RetiredData: Sendable, Hashable {
 
     private static func file(_ layout: UpgradeLayout) -> FilePath { layout.sibling(".retired") }
 
-    /// Blocking.
+    /// Reads the record, or returns nil if it is missing or invalid. This call blocks.
     static func read(in layout: UpgradeLayout) -> RetiredData? {
         guard let text = try? FileReading.text(file(layout)), let json = try? JSON.parse(text),
             let path = json["path"]?.string, let disposal = json["disposal"]?.string.flatMap(Disposal.init)
@@ -30,19 +30,19 @@ struct RetiredData: Sendable, Hashable {
         return RetiredData(path: FilePath(path), disposal: disposal)
     }
 
-    /// Nil removes the record. Blocking.
+    /// Writes the record, or removes it if `retired` is nil. This call blocks.
     static func record(_ retired: RetiredData?, in layout: UpgradeLayout) throws(FileError) {
         guard let retired else { return try DurableFile.remove(file(layout)) }
         let json: JSONObject = ["path": .string(retired.path.string), "disposal": .string(retired.disposal.rawValue)]
         try AtomicFile.write(file(layout), json.text())
     }
 
-    /// Refuses while a server is running on the old data.
+    /// Deletes the old data and the record. Fails if a server is running on the old data.
     func dispose(in layout: UpgradeLayout) async throws(JobFailure) {
         let (old, current) = await offPool {
             (DataDirectoryVersion.read(path), DataDirectoryVersion.read(layout.data))
         }
-        // An operator might have put something else there.
+        // The version is checked, because an operator might have put different data at that path.
         if let old, let current, old < current {
             switch disposal {
             case .tablespaces:
@@ -56,7 +56,7 @@ struct RetiredData: Sendable, Hashable {
         try await withFiles { () throws(FileError) in try Self.record(nil, in: layout) }
     }
 
-    /// Blocking.
+    /// Removes the tablespace files of the given major version. This call blocks.
     static func removeTablespaces(of data: FilePath, version: Int) throws(FileError) {
         let others = ClusterOnDisk.others(than: data)
         for folder in try OutsideFolder.all(of: data) where folder.kind == .tablespace {

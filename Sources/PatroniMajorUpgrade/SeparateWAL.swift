@@ -1,4 +1,4 @@
-// Hands a WAL directory outside the data directory over from the old cluster to the new one. Blocking.
+// Transfers a WAL directory outside the data directory from the old cluster to the new one. All functions block.
 
 import Glibc
 import PatroniClusterModel
@@ -6,16 +6,18 @@ import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-/// The directory is often a mount point, so it cannot be renamed. It must also end up without a subdirectory of old files,
-/// because pg_basebackup requires it to be empty. The old WAL therefore moves into the old data directory.
+/// Moves the old WAL into the old data directory and reuses the WAL directory. That directory is often a mount point,
+/// so it cannot be renamed. It also must not keep a subdirectory of old files, because pg_basebackup requires it to be
+/// empty.
 struct SeparateWAL: Sendable {
     private let layout: UpgradeLayout
     private var saved: FilePath { layout.workspace.path.appending("old-wal") }
 
     init(_ layout: UpgradeLayout) { self.layout = layout }
 
-    /// Copies the old WAL into the workspace and returns its directory; nil if `pg_wal` is not a link. With `checkpoint`, older
-    /// segments that need no archiving and recycled ones are left out, as this runs while writes are stopped.
+    /// Copies the old WAL into the workspace and returns the WAL directory, or nil if `pg_wal` is not a link. If
+    /// `checkpoint` is given, recycled segments and older segments that need no archiving are skipped, because this
+    /// runs during write downtime.
     func save(since checkpoint: LSN? = nil, segmentSize: UInt64 = 1) throws(FileError) -> FilePath? {
         guard let directory = try layout.outsideDirectories(.wal).first else { return nil }
         try Self.copy(from: directory, to: saved) { name in
@@ -23,14 +25,15 @@ struct SeparateWAL: Sendable {
                 let low = UInt64(name.suffix(8), radix: 16)
             else { return true }
             let (segment, first) = (high * (0x1_0000_0000 / segmentSize) + low, checkpoint.rawValue / segmentSize)
-            // pg_upgrade has started the old server once more, and that shutdown can switch to another segment.
+            // pg_upgrade has restarted the old server, and that shutdown can switch to another segment.
             return (first...first + 2).contains(segment)
                 || FileReading.exists(directory.appending("archive_status").appending(name + ".ready"))
         }
         return directory
     }
 
-    /// Can be repeated after an interruption at any point.
+    /// Moves the old WAL to `retired` and the new WAL to `directory`. It can be repeated after an interruption at any
+    /// point.
     func handOver(_ directory: FilePath, retired: FilePath) throws(FileError) {
         if FileReading.exists(saved), FileReading.exists(retired) {
             try DurableFile.remove(retired.appending("pg_wal"))

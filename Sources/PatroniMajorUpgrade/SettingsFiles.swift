@@ -1,20 +1,21 @@
-// The operator's PostgreSQL configuration files, found by following their include directives. Blocking.
+// Reads the operator's PostgreSQL configuration files, following their include directives. All functions block.
 
 import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-/// Only the server can validate these files. A line that is misread here is left as it is, and the server rejects it.
+/// A best-effort parser, because only the server can validate these files. A misparsed line is left unchanged, and the
+/// server rejects it.
 struct SettingsFiles: Sendable {
     struct Setting: Sendable, Hashable {
-        /// In lower case.
+        /// The name in lower case.
         var name: String
         var value: String
     }
 
     private(set) var settings: [FilePath: [Setting]] = [:]
 
-    /// PostgreSQL's limit.
+    /// PostgreSQL's limit for nested includes.
     private static let maximumDepth = 10
 
     init(_ roots: [FilePath]) { for root in roots { read(root, depth: 0) } }
@@ -42,8 +43,8 @@ struct SettingsFiles: Sendable {
         }
     }
 
-    /// Turns the named settings into comments in the files below `directory`, and returns the names that it found there. Files
-    /// elsewhere are shared with the running server and stay unchanged.
+    /// Comments out the named settings in the files below `directory`, and returns the names that it found. Other files
+    /// are shared with the running server and are not modified.
     func disable(_ names: Set<String>, below directory: FilePath) throws(FileError) -> Set<String> {
         var disabled: Set<String> = []
         for (path, found) in settings where path.starts(with: directory) {
@@ -61,7 +62,7 @@ struct SettingsFiles: Sendable {
         return disabled
     }
 
-    /// `name [=] value`; nil for a comment or an empty line.
+    /// Parses `name [=] value`. Returns nil for a comment or an empty line.
     private static func setting(_ line: ArraySlice<UInt8>) -> Setting? {
         func endsWord(_ byte: UInt8) -> Bool { byte <= 0x20 || "#='".utf8.contains(byte) }
         var rest = line.drop { $0 <= 0x20 }

@@ -1,16 +1,16 @@
-// Lets pg_basebackup fill tablespace directories that still hold the old cluster's files. Blocking.
+// Lets pg_basebackup write to tablespace directories that still contain the old cluster's files. All functions block.
 
 import Glibc
 import PatroniPlatform
 import PatroniPostgres
 import SystemPackage
 
-/// pg_basebackup requires empty directories, so it writes into a subdirectory of each. The files of two major versions have
-/// different names and can be side by side afterwards.
+/// pg_basebackup requires empty directories, so it writes to a staging subdirectory of each. The files of two major
+/// versions have different names and can share the directory afterwards.
 struct StagedTablespaces: Sendable {
     private let layout: UpgradeLayout
     private static let name = "patroni-upgrade"
-    /// The local tablespace directories, separated by NUL.
+    /// A file that lists the local tablespace directories, separated by NUL.
     private var record: FilePath { layout.workspace.path.appending("tablespaces") }
 
     init(_ layout: UpgradeLayout) { self.layout = layout }
@@ -26,7 +26,8 @@ struct StagedTablespaces: Sendable {
         }
     }
 
-    /// The link changes before the files move, so that a withdrawal finds them after an interruption at any point.
+    /// Moves the staged files into place. The link is changed first, so that a rollback finds the files after an
+    /// interruption at any point.
     func finish() throws(FileError) {
         for folder in try OutsideFolder.all(of: layout.staged) {
             let staging = folder.path

@@ -1,4 +1,4 @@
-// The state of the running server that matters to an upgrade, and the findings that follow from it.
+// The state of the running server that is relevant to an upgrade, and the findings derived from it.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -20,11 +20,11 @@ struct UpgradeFacts: Sendable {
     var archiveLibrary: String?
     /// The defaults of the settings that are not configured.
     var defaults: [String: String]
-    /// Settings of single roles and databases. The new version has to accept all of them.
+    /// The names of settings that are set for individual roles or databases. The new version must accept all of them.
     var attached: Set<String>
     /// The files that the configuration refers to, absolute or relative to the data directory.
     var files: [String]
-    /// Databases that accept connections, `template1` first.
+    /// The databases that accept connections, with `template1` first.
     var databases: [String]
     var closedDatabases: [String]
     var preparedTransactions: [String]
@@ -32,18 +32,19 @@ struct UpgradeFacts: Sendable {
     var unarchivedFiles: [String]
     var subscriptions: [String]
     var logicalSlots: [String]
-    /// Invalidated, or behind without a consumer.
+    /// The logical slots that are invalidated, or that lag and have no consumer.
     var unconsumedLogicalSlots: [String]
     var inactivePhysicalSlots: [String]
-    /// The `application_name` of everything that streams physical WAL from this server.
+    /// The `application_name` of every client that streams physical WAL from this server.
     var receivers: [String]
     var extensions: [Extension] = []
-    /// See ``VersionOffer/collations``.
+    /// The library version of each collation provider. See ``VersionCapabilities/collations``.
     var collations: [String: String] = [:]
-    /// Collation provider → the databases that use it by default or in an object.
+    /// The databases that use each collation provider, by default or in an object.
     var collationUsers: [String: [String]] = [:]
 
-    /// `datlocprovider` exists from PostgreSQL 15 on.
+    /// Lists the collation providers in use. It reads `datlocprovider` through JSON, because that column exists only in
+    /// PostgreSQL 15 and later.
     fileprivate static let providerQuery = """
         SELECT CASE provider WHEN 'i' THEN 'ICU' ELSE 'libc' END FROM (
          SELECT coalesce(to_jsonb(d) ->> 'datlocprovider', 'c'), datcollate::text FROM pg_database d
@@ -55,7 +56,7 @@ struct UpgradeFacts: Sendable {
 
     var segmentBytes: UInt64 { UInt64(traits.segmentSize) << 20 }
 
-    /// Conditions that make pg_upgrade fail but that a copy of the schema does not have.
+    /// Conditions that make pg_upgrade fail but that a rehearsal on a schema copy cannot detect.
     var obstacles: [String] {
         guard isPrimary else { return [] }
         return [
@@ -105,7 +106,7 @@ struct UpgradeFacts: Sendable {
         for text in followUps(offer) { report.note(.notice, text) }
     }
 
-    /// What the operator has to do once the new version is running.
+    /// Returns the tasks for the operator after the new version is running.
     func followUps(_ offer: VersionOffer) -> [String] {
         var texts: [String] = []
         if version < 17, !subscriptions.isEmpty {
@@ -155,7 +156,8 @@ extension UpgradeFacts {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(login, by: deadline, time: time)
             let found = try await read(connection, by: deadline)
-            // A library can lack a collation that initdb once imported, which is no reason to refuse the upgrade.
+            // Errors are ignored, because a library can lack a collation that initdb once imported, which does not
+            // prevent the upgrade.
             let collations = (try? await connection.query(VersionOffer.collationQuery, by: deadline)) ?? []
             await connection.close()
             if var facts = found {

@@ -1,4 +1,4 @@
-// The paths that a major upgrade uses, and the proof that its final renames are possible.
+// The paths that a major upgrade uses, and checks that its final renames will succeed.
 
 import Glibc
 import PatroniConfiguration
@@ -7,15 +7,15 @@ import PatroniPorts
 import PatroniPostgres
 import SystemPackage
 
-/// Every directory is a sibling of the data directory. That keeps them on its file system, and a relative path that leads out of
-/// the data directory has the same target from each of them.
+/// Every directory is a sibling of the data directory. They are therefore on the same file system, and a relative path
+/// that leaves the data directory has the same target from each of them.
 struct UpgradeLayout: Sendable, Hashable {
     /// `data_dir` as configured.
     let configured: FilePath
-    /// The directory that `configured` leads to. A symbolic link stays in place while its target is exchanged.
+    /// The resolved path of `configured`. A symbolic link stays in place while its target is swapped.
     let data: FilePath
 
-    /// Also resolves a link whose target is missing, as it is between the two renames. Blocking.
+    /// Resolves symbolic links even if the target is missing, as it is between the two renames. This call blocks.
     init(dataDirectory: FilePath) {
         configured = dataDirectory
         var path = configured
@@ -32,19 +32,20 @@ struct UpgradeLayout: Sendable, Hashable {
 
     var workspace: UpgradeWorkspace { UpgradeWorkspace(path: sibling(".upgrade")) }
 
-    /// The new cluster, until it replaces the data directory. Earlier releases created it inside the workspace. Blocking.
+    /// The directory of the new cluster until it replaces the data directory. Earlier releases created it inside the
+    /// workspace. Reading this property blocks.
     var staged: FilePath {
         let legacy = workspace.path.appending("data")
         return FileReading.exists(legacy) ? legacy : sibling(".upgrade-data")
     }
 
-    /// pg_upgrade's output and scripts.
+    /// The directory for pg_upgrade's output and scripts.
     var report: FilePath { sibling(".upgrade-report") }
 
-    /// The same layout around the schema-only copy that a rehearsal upgrades.
+    /// The layout for the schema-only copy that a rehearsal upgrades.
     var rehearsal: UpgradeLayout { UpgradeLayout(data: sibling(".upgrade-rehearsal")) }
 
-    /// An unused name for the old data directory. Blocking.
+    /// Returns an unused path for the old data directory. This call blocks.
     func retiredPath(version: Int) -> FilePath {
         var (path, number) = (sibling("-old-\(version)"), 1)
         while FileReading.exists(path) || FileReading.link(path) != nil {
@@ -54,7 +55,8 @@ struct UpgradeLayout: Sendable, Hashable {
         return path
     }
 
-    /// Maps a path inside the data directory to the same place in `directory`. Returns other paths unchanged.
+    /// Maps a path inside the data directory to the same relative path in `directory`. Other paths are returned
+    /// unchanged.
     func relocating(_ path: FilePath, to directory: FilePath) -> FilePath {
         for prefix in [configured, data] {
             var rest = path
@@ -63,7 +65,7 @@ struct UpgradeLayout: Sendable, Hashable {
         return path
     }
 
-    /// The tablespace and WAL directories that the data directory links to. Blocking.
+    /// Returns the tablespace or WAL directories that the data directory links to. This call blocks.
     func outsideDirectories(_ kind: OutsideFolder.Kind) throws(FileError) -> [FilePath] {
         try OutsideFolder.all(of: data).filter { $0.kind == kind && $0.link != nil }
             .map { FileReading.placeOf($0.path) }
@@ -73,7 +75,8 @@ struct UpgradeLayout: Sendable, Hashable {
 // MARK: - Preconditions
 
 extension UpgradeLayout {
-    /// Why the data directory cannot be exchanged for one of `version`. Changes nothing that stays. Blocking.
+    /// Returns the reasons why the data directory cannot be swapped for one of `version`. It makes no lasting changes.
+    /// This call blocks.
     func obstacles(version: Int) -> [String] {
         var found = Self.obstacles(inShellPath: data) + mountObstacles()
         do throws(FileError) {
@@ -88,13 +91,14 @@ extension UpgradeLayout {
         return found
     }
 
-    /// pg_upgrade and pg_ctl put paths into shell commands without escaping them.
+    /// Rejects unsafe characters, because pg_upgrade and pg_ctl put paths into shell commands without escaping them.
     static func obstacles(inShellPath path: FilePath) -> [String] {
         guard path.string.utf8.contains(where: { $0 < 0x20 || "'\"$`\\".utf8.contains($0) }) else { return [] }
         return ["pg_upgrade cannot use \"\(path)\": the path contains a quote, $, a backslash or a control character"]
     }
 
-    /// A mount point cannot be renamed, and one inside the data directory would move away with the old cluster.
+    /// Rejects mount points. A mount point cannot be renamed, and one inside the data directory would move with the old
+    /// cluster.
     private func mountObstacles() -> [String] {
         let table = (try? FileReading.bytes("/proc/self/mountinfo", limit: 64 << 20)) ?? []
         return Self.mountPoints(table).filter { $0.starts(with: data) }.map { point in
@@ -104,7 +108,7 @@ extension UpgradeLayout {
         }
     }
 
-    /// The fifth field of each line of `mountinfo`, which has three-digit octal escapes.
+    /// Parses the fifth field of each line of `mountinfo`, which uses three-digit octal escapes.
     static func mountPoints(_ table: [UInt8]) -> [FilePath] {
         table.split(separator: 0x0A).compactMap { line in
             guard var rest = line.split(separator: 0x20).dropFirst(4).first else { return nil }
@@ -142,8 +146,8 @@ extension UpgradeLayout {
         return found
     }
 
-    /// The kernel checks permissions, mount points and attributes before it finds that the target is not empty. So this tests
-    /// the rename of the live data directory without performing it.
+    /// Tests the rename of the live data directory without performing it. The kernel checks permissions, mount points
+    /// and attributes before it fails on the non-empty target.
     private func probeRename() throws(FileError) {
         let target = sibling(".upgrade-probe")
         try FileTree.create(target.appending("occupied"))

@@ -1,4 +1,4 @@
-// The findings about an upgrade that need no new cluster: paths, disk space, and settings of roles and databases.
+// The upgrade checks that need no new cluster: paths, disk space, and role and database settings.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -8,7 +8,7 @@ import PatroniSupport
 import SystemPackage
 
 extension UpgradeSubject {
-    /// For the new catalogs and their WAL. Tables share their files with the old cluster.
+    /// The space required for the new catalogs and their WAL. Tables share their files with the old cluster.
     private static let requiredSpace: UInt64 = 1 << 30
 
     func checkPreconditions(_ report: inout UpgradeReport, by deadline: Moment) async throws(JobFailure) {
@@ -53,7 +53,8 @@ extension UpgradeSubject {
         }
     }
 
-    /// Debian's packages delete the data directories of their registered clusters when they are purged.
+    /// Returns a warning if the cluster is registered with Debian's packages, which delete its data directory when they
+    /// are purged.
     func registrationWarning() async -> String? {
         await DebianCluster.owning(configuration.layout.data).first.map { cluster in
             "WARNING: purging the package postgresql-\(cluster.version) would delete the UPGRADED data, because the data "

@@ -14,7 +14,7 @@ struct UpgradeTimeline: Sendable {
 
     init(_ number: Timeline) { self.number = number }
 
-    /// The first number that neither the DCS, nor `pg_wal`, nor the archive has seen.
+    /// Chooses the first timeline ID that is not in the DCS, `pg_wal` or the archive.
     init(
         after recorded: Timeline?, _ configuration: MemberConfiguration, programs: PostgresPrograms, by deadline: Moment
     ) async throws(JobFailure) {
@@ -29,7 +29,8 @@ struct UpgradeTimeline: Sendable {
         self.number = number
     }
 
-    /// Like PostgreSQL before a promotion, this takes a failure for a missing file.
+    /// Returns whether the archive has the timeline's history file. Like PostgreSQL before a promotion, it treats any
+    /// failure as a missing file.
     private static func isArchived(
         _ timeline: Timeline, _ command: String, in data: FilePath, _ programs: PostgresPrograms, by deadline: Moment
     ) async -> Bool {
@@ -44,12 +45,13 @@ struct UpgradeTimeline: Sendable {
         }
     }
 
-    /// For pg_resetwal on the empty cluster. pg_upgrade runs pg_resetwal again, which never lowers a timeline. Running it
-    /// afterwards instead would remove the WAL of migrated logical slots.
+    /// The arguments for pg_resetwal on the empty cluster. pg_upgrade runs pg_resetwal again, which never lowers a
+    /// timeline. Running it after pg_upgrade instead would remove the WAL of migrated logical slots.
     var resetArguments: [String] { ["-l", number.rawValue.inFileName + 0.inFileName + 1.inFileName] }
 
-    /// The old timeline ends at the first segment boundary after its shutdown checkpoint. The new cluster's WAL begins at or
-    /// after that boundary, and a recovery of the old cluster ends there. Blocking.
+    /// Writes the new history file. The old timeline ends at the first segment boundary after its shutdown checkpoint.
+    /// The new cluster's WAL begins at or after that boundary, and a recovery of the old cluster ends there. This call
+    /// blocks.
     func writeHistory(
         from old: FilePath, leaving timeline: Timeline, after checkpoint: LSN, to new: FilePath, version: Int,
         _ facts: UpgradeFacts
@@ -68,8 +70,8 @@ struct UpgradeTimeline: Sendable {
             HistoryMark.ready.path(number, in: newWAL.appending("archive_status")), "", mode: mode)
     }
 
-    /// Where a member of the old cluster left the history that was upgraded; nil if all its WAL is part of that history.
-    /// `upgraded` ends with the row of the upgrade. `own` is the history of the member's timeline.
+    /// Returns the point at which a member of the old cluster diverged from the upgraded history, or nil if it did not
+    /// diverge. `upgraded` ends with the row of the upgrade. `own` is the history of the member's timeline.
     static func fork(
         of timeline: Timeline, own: [TimelineHistory.Row], upgraded: [TimelineHistory.Row]
     ) -> (timeline: Timeline, position: LSN)? {

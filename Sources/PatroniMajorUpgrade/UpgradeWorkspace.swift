@@ -10,24 +10,25 @@ import SystemPackage
 struct UpgradeWorkspace: Sendable, Hashable {
     let path: FilePath
 
-    /// Inherited by everything that the upgrade starts, so that a later agent can identify those processes.
+    /// An environment variable that all of the upgrade's processes inherit, so that a later agent can identify them.
     static let marker = "PG_UPGRADE_WORKSPACE"
-    /// pg_upgrade's default. It only names a socket file.
+    /// pg_upgrade's default port. It is used only in the name of a socket file.
     static let port = 50432
-    /// An authentication file, relative to the workspace. Only the workspace's owner can reach the sockets that it applies to.
+    /// The name of the authentication file in the workspace. Only the workspace's owner can access the sockets that it
+    /// applies to.
     static let localAccess = "local.hba"
     private static let temporaryPrefix = "/tmp/patroni-upgrade-"
 
     private var socketLink: FilePath { path.appending("socket") }
 
-    /// Blocking.
+    /// The directory for the servers' Unix sockets. Reading this property blocks.
     var socketDirectory: FilePath { FileReading.link(socketLink) ?? path }
 
-    /// Blocking.
+    /// Creates the workspace, its authentication file and, if necessary, a separate socket directory. This call blocks.
     func create() throws(FileError) {
         try FileTree.create(path)
         try AtomicFile.write(path.appending(Self.localAccess), "local all all trust\n")
-        // A socket path has at most 107 bytes, and libpq takes a comma for a separator.
+        // A socket path is limited to 107 bytes, and libpq treats a comma as a separator.
         guard path.length > 90 || path.string.utf8.contains(0x2C), socketDirectory == path else { return }
         var template = Array((Self.temporaryPrefix + "XXXXXX").utf8CString)
         let isLinked = template.withUnsafeMutableBufferPointer { buffer in
@@ -36,7 +37,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         if !isLinked { throw FileError("create a socket directory for", path, .last) }
     }
 
-    /// Blocking.
+    /// Removes the workspace and its socket directory. This call blocks.
     func remove() throws(FileError) {
         let sockets = socketDirectory
         if sockets != path, sockets.string.hasPrefix(Self.temporaryPrefix) { try FileTree.remove(sockets) }
@@ -48,7 +49,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         _ executable: String, _ arguments: [String], with programs: PostgresPrograms,
         environment: [String: String] = [:], input: String? = nil, by deadline: Moment
     ) async throws(JobFailure) -> ProgramResult {
-        // A server must not report its state to systemd in the agent's name.
+        // `NOTIFY_SOCKET` is cleared, so that a server cannot report its state to systemd on behalf of the agent.
         let fixed = [Self.marker: path.string, "LC_ALL": "C", "NOTIFY_SOCKET": ""]
         do throws(ProgramError) {
             return try await programs.run(
@@ -62,7 +63,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
         } catch { throw JobFailure(error.description) }
     }
 
-    /// The same, and throws unless the tool succeeds.
+    /// Runs a tool in the workspace, and throws unless it succeeds.
     func require(
         _ executable: String, _ arguments: [String], with programs: PostgresPrograms,
         environment: [String: String] = [:], by deadline: Moment
@@ -75,11 +76,11 @@ struct UpgradeWorkspace: Sendable, Hashable {
 
     // MARK: processes
 
-    /// Kills the tools and shuts down the servers that were started in this workspace, also by an earlier agent.
-    /// `directories`: the data directories on which those servers might run.
+    /// Kills the tools and shuts down the servers that this or an earlier agent started in the workspace. `directories`
+    /// are the data directories in which those servers might be running.
     func terminateProcesses(on directories: [FilePath], time: any TimeSource) async throws(JobFailure) {
-        // A tool might start its server just before it is killed, so the search is repeated. A fast shutdown comes first,
-        // because a server might be running on the cluster's own data.
+        // A tool might start its server just before it is killed, so the search is repeated. A fast shutdown is tried
+        // first, because a server might be running on the production data.
         for signal in [SIGINT, SIGINT, SIGQUIT] {
             let found = await offPool { processes(on: directories) }
             if found.isEmpty { return }
@@ -91,7 +92,8 @@ struct UpgradeWorkspace: Sendable, Hashable {
         }
     }
 
-    /// Server processes other than postmasters are left to their postmaster. Blocking.
+    /// Returns the workspace's processes, except for the children of a postmaster, which it terminates itself. This
+    /// call blocks.
     private func processes(on directories: [FilePath]) -> [(process: ProcessHandle, isServer: Bool)] {
         let name = PostgresProgram.postgres.rawValue
         // The PID file identifies a server whose environment is not readable.
@@ -112,7 +114,7 @@ struct UpgradeWorkspace: Sendable, Hashable {
     }
 
     private func wasStartedHere(_ process: ProcessEntry) -> Bool {
-        // Earlier releases set no marker.
+        // Earlier releases did not set the marker variable.
         if process.name == UpgradeProgram.upgrade.rawValue,
             ProcessTable.workingDirectory(of: process.pid) == path
         {

@@ -1,14 +1,14 @@
-// What a version of PostgreSQL offers, by its own account: settings with their defaults, and extensions.
+// The settings, defaults, extensions and collations that a PostgreSQL version reports.
 
 import PatroniPlatform
 
 struct VersionOffer: Sendable, Hashable {
-    /// Setting → default.
+    /// The default value of each setting.
     var defaults: [String: String] = [:]
-    /// Extension → default version.
+    /// The default version of each available extension.
     var extensions: [String: String] = [:]
 
-    /// Collation provider → the version of its library.
+    /// The library version of each collation provider.
     var collations: [String: String] = [:]
 
     static let collationQuery =
@@ -16,13 +16,13 @@ struct VersionOffer: Sendable, Hashable {
         + "max(pg_collation_actual_version(oid)) AS version FROM pg_collation "
         + "WHERE collname IN ('und-x-icu', 'en_US.utf8') GROUP BY 1"
 
-    /// For a server in single-user mode, where a query is one line.
+    /// The query for a server in single-user mode, where a statement must be on one line.
     static let query =
         "SELECT 'setting ' || name || '=' || coalesce(boot_val, '') FROM pg_settings WHERE context <> 'internal' "
         + "UNION ALL SELECT 'extension ' || name || '=' || coalesce(default_version, '') FROM pg_available_extensions "
         + "UNION ALL SELECT 'collation ' || provider || '=' || version FROM (\(collationQuery)) AS providers"
 
-    /// Reads what a server in single-user mode prints: `1: ?column? = "setting work_mem=4096"   (typeid = …`.
+    /// Parses the output of a server in single-user mode: `1: ?column? = "setting work_mem=4096"   (typeid = …`.
     init(singleUserOutput text: String) {
         for line in text.split(separator: "\n") {
             guard let begin = line.firstRange(of: " = \""), let end = line.ranges(of: "\"\t(typeid = ").last,
@@ -37,8 +37,8 @@ struct VersionOffer: Sendable, Hashable {
         }
     }
 
-    /// `name old → new`, where the default of a setting that is not set is another one here. Places of files and the like
-    /// depend on how PostgreSQL was built.
+    /// Returns `name old → new` for each setting whose default has changed. Paths are ignored, because they depend on
+    /// how PostgreSQL was built.
     func changedDefaults(from old: [String: String]) -> [String] {
         old.keys.sorted().compactMap { name in
             guard let was = old[name], let now = defaults[name], was != now, !was.isEmpty, !now.isEmpty,

@@ -1,4 +1,4 @@
-// The primary's question to all members in failsafe mode (`POST /failsafe`).
+// Sends the primary's request to all members in failsafe mode (`POST /failsafe`).
 
 import PatroniClusterModel
 import PatroniHA
@@ -8,8 +8,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension MemberClient {
-    /// Asks all members in `circle` at once. A member that doesn't answer is asked again while there is time; an answer
-    /// of any kind is final for this round (HA-213, HA-214). The replies are in the order of names.
+    /// Queries all members in `circle` concurrently. An unresponsive member is retried until the deadline, and any
+    /// response is final for this round (HA-213, HA-214). The replies are sorted by name.
     package func failsafe(
         _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
@@ -27,8 +27,8 @@ extension MemberClient {
     ) async -> FailsafeReply.Answer {
         var why = "no time left to ask"
         while time.now < deadline, !Task.isCancelled {
-            // A lost request must not use up all the time, so each attempt gets half of what is left, but at least a
-            // second.
+            // A lost request must not use up the whole timeout, so each attempt gets half of the remaining time, but at
+            // least one second.
             let attempt = min(deadline, time.now + max((deadline - time.now) / 2, .seconds(1)))
             do throws(HTTPFailure) {
                 let answer = try await send(.post, to: member, "failsafe", body: notice.json, by: attempt)
@@ -44,8 +44,8 @@ extension MemberClient {
 }
 
 extension FailsafeReply.Answer {
-    /// Only `Accepted` is agreement (HA-213); `lsn` is the member's WAL position, `ttl` how long its promise lasts
-    /// (API-180).
+    /// Only `Accepted` counts as consent (HA-213). The `lsn` header is the member's LSN, and `ttl` is how long its
+    /// promise is valid (API-180).
     init(_ answer: HTTPAnswer) {
         guard answer.status == 200, answer.text == "Accepted" else {
             let text = answer.text.prefix(100).split(separator: "\n").first ?? ""

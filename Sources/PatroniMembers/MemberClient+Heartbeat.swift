@@ -1,4 +1,4 @@
-// The leader's heartbeat to another member (`POST /heartbeat`).
+// Sends the leader's heartbeat to another member (`POST /heartbeat`).
 
 import PatroniClusterModel
 import PatroniHTTP
@@ -17,7 +17,8 @@ extension MemberClient {
         guard answer.status == 200 else {
             return .failed("HTTP \(answer.status) \(answer.text.prefix(160).prefix { !$0.isNewline })")
         }
-        // A build that publishes its instance also confirms the recipient, so this answer is from another server.
+        // A version that publishes its instance also confirms the recipient, so this response comes from another
+        // server.
         if member.instance != nil, answer.header(PeerIdentity.header) == nil {
             return .failed("the server at this address has not confirmed its identity")
         }

@@ -1,4 +1,4 @@
-// The client of other members' REST APIs, for the agent and for patronictl.
+// The client for other members' REST APIs, used by the agent and by patronictl.
 
 import Logging
 import PatroniClusterModel
@@ -18,7 +18,7 @@ package final class MemberClient: Peers {
     private let sender: @Sendable () -> PeerIdentity?
     let time: any TimeSource
 
-    /// Throws when a certificate can't be used. Requests between members are always `insecure` (API-205).
+    /// Throws if a certificate is unusable. Requests between members are always `insecure` (API-205).
     package init(
         _ control: ControlSettings, time: any TimeSource = SystemTime(), logger: Logger? = nil,
         sender: @escaping @Sendable () -> PeerIdentity? = { nil }
@@ -32,14 +32,15 @@ package final class MemberClient: Peers {
         self.time = time
     }
 
-    /// Applies a new login and new certificates (CFG-082, CFG-084, CFG-085). When it throws, the old ones stay.
+    /// Applies new credentials and certificates (CFG-082, CFG-084, CFG-085). If it throws, the previous ones stay in
+    /// use.
     package func follow(_ control: ControlSettings) async throws(HTTPFailure) {
         try await transport.use(control.transportSecurity)
         credentials.withLock { $0 = control.credentials }
     }
 
-    /// Asks all members at once for their status; a member without a usable answer within two seconds, or by the
-    /// deadline, counts as silent (API-153, API-204). The result has the order of `members`.
+    /// Queries the status of all members concurrently. A member without a usable response within two seconds, or by the
+    /// deadline, is treated as unreachable (API-153, API-204). The result is in the order of `members`.
     package func status(of members: [Member], by deadline: Moment) async -> [PeerStatus] {
         let deadline = min(deadline, time.now + .seconds(2))
         return await withTaskGroup(of: (Int, PeerAnswer?).self) { group in
@@ -56,7 +57,7 @@ package final class MemberClient: Peers {
         guard let url = member.apiURL,
             let answer = await statusResponse(of: member.name, at: url, by: deadline),
             let page = answer.json,
-            // A member that reports no WAL positions can't be judged, so it counts as silent, as for Patroni.
+            // A member that reports no LSN cannot be evaluated, so it is treated as unreachable, as in Patroni.
             page["xlog"]?.object != nil || page["wal"]?.object != nil
         else { return nil }
         return PeerAnswer(statusPage: page)
@@ -71,7 +72,7 @@ package final class MemberClient: Peers {
         }
     }
 
-    /// Patroni and older builds do not check the recipient of a request, so the page itself is checked.
+    /// Patroni and older versions do not check the recipient of a request, so the identity in the response is checked.
     private func statusResponse(at url: String, from name: MemberName, by deadline: Moment) async throws(HTTPFailure)
         -> HTTPAnswer
     {
@@ -84,8 +85,8 @@ package final class MemberClient: Peers {
         answer.json.flatMap { sender()?.peer(named: name).mismatch(with: PeerIdentity(statusPage: $0)) }
     }
 
-    /// Why `answer` cannot be attributed to `member`, or nil if it can. Only an answer from Patroni or an older build
-    /// needs another request.
+    /// Returns why the response cannot be attributed to `member`, or nil if it can. Only a response from Patroni or an
+    /// older version requires another request.
     func mismatch(in answer: HTTPAnswer, from member: Member, by deadline: Moment) async -> String? {
         guard sender() != nil, answer.header(PeerIdentity.header) == nil else { return nil }
         let page = try? await send(.get, to: member, "patroni", by: min(deadline, time.now + .milliseconds(500)))
@@ -94,8 +95,8 @@ package final class MemberClient: Peers {
 
     static func misdirected(_ mismatch: String) -> HTTPFailure { .cannotConnect("the address belongs to \(mismatch)") }
 
-    /// One request to a member: `endpoint` without a slash in front, such as `restart`. If the address belongs to another
-    /// member or cluster, the answer has status 421.
+    /// Sends one request to a member. `endpoint` has no leading slash, as in `restart`. If the address belongs to
+    /// another member or cluster, the response has status 421.
     package func send(
         _ method: HTTPRequest.Method, to member: Member, _ endpoint: String, body: JSONObject? = nil,
         by deadline: Moment
@@ -118,7 +119,7 @@ package final class MemberClient: Peers {
         return try await transport.send(request, by: deadline)
     }
 
-    /// Sends a `GET`, and returns the body as it arrives. The deadline applies to the response header.
+    /// Sends a `GET` and streams the response body. The deadline applies to the response header.
     package func stream(_ endpoint: String, from member: Member, headBy deadline: Moment) async throws(HTTPFailure)
         -> HTTPStream
     {
@@ -132,7 +133,8 @@ package final class MemberClient: Peers {
         try? await send(.get, to: member, path, by: deadline).json
     }
 
-    /// Whether an agent answers at this member's address. Asked before this agent takes the same name (DCS-058).
+    /// Returns whether an agent responds at this member's address. It is checked before this agent takes the same name
+    /// (DCS-058).
     package func isAlive(_ member: Member, by deadline: Moment) async -> Bool {
         let deadline = min(deadline, time.now + .seconds(3))
         guard let answer = try? await send(.get, to: member, "liveness", by: deadline), answer.status != 421 else {
@@ -141,7 +143,7 @@ package final class MemberClient: Peers {
         return await mismatch(in: answer, from: member, by: deadline) == nil
     }
 
-    /// Sends a notice to the coordinator's `POST /citus`.
+    /// Sends a notification to the coordinator's `POST /citus`.
     package func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool {
         let answer = try? await send(
             .post, to: coordinator, as: sender()?.inAnyGroup, "citus", body: notice.json, by: deadline)
@@ -152,9 +154,11 @@ package final class MemberClient: Peers {
 
     private func request(_ method: HTTPRequest.Method, _ url: String) -> HTTPRequest {
         var request = HTTPRequest(method, url)
-        // Covers one lost DNS packet, which costs the resolver 5 s. Heartbeats and failsafe requests keep their deadlines.
+        // The allowance covers one lost DNS packet, which costs the resolver 5 s. Heartbeats and failsafe requests keep
+        // their deadlines.
         if method == .get { request.lookupAllowance = .seconds(6) }
-        // This user agent asks a member for a fresh status, not a cached one: WAL positions are compared before a promotion.
+        // This user agent makes a member return a fresh status instead of a cached one, because LSNs are compared
+        // before a promotion.
         request.headers.append(("User-Agent", "Patroni/\(PatroniVersion.text)"))
         if let credentials = credentials.withLock({ $0 }) {
             request.authorize(username: credentials.username, password: credentials.password)
@@ -164,7 +168,8 @@ package final class MemberClient: Peers {
 }
 
 extension ControlSettings {
-    /// `insecure` without a client certificate accepts any server; with one, any host name.
+    /// The effective TLS settings. `insecure` accepts any server certificate, or only any host name if a client
+    /// certificate is configured.
     fileprivate var transportSecurity: ClientTLSSettings {
         var tls = tls
         if isInsecure {

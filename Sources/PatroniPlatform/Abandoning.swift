@@ -1,10 +1,10 @@
-// Stops waiting, at a deadline, for work that can't be stopped.
+// Waits with a deadline for work that cannot be interrupted.
 
 import PatroniSupport
 import Synchronization
 
-/// Runs `work` in a task of its own and waits for it until the deadline; then returns nil, and the work goes on
-/// alone (it is cancelled, but may not notice). For work that a dead disk, a name server or C code can hold up.
+/// Runs `work` in a separate task and waits for it until the deadline. At the deadline, this cancels the task and
+/// returns nil, but the work might continue. Use it for work that can hang on a failed disk, DNS or C code.
 package func abandoning<Value: Sendable>(
     by deadline: Moment, time: any TimeSource = SystemTime(), _ work: @escaping @Sendable () async -> Value
 ) async -> Value? {
@@ -18,21 +18,20 @@ package func abandoning<Value: Sendable>(
     }
 }
 
-/// An answer that any number of tasks wait for, each until its own deadline.
+/// A value that is set asynchronously. Any number of tasks can wait for it, each with its own deadline.
 package final class PendingAnswer<Value: Sendable>: Sendable {
     private struct State {
         var value: Value?
         var waiters: [(number: Int, continuation: CheckedContinuation<Value?, Never>)] = []
-        /// Numbers the waits: an alarm that comes too late must not end another one.
+        /// The ID of the most recent waiter. IDs keep a late timer from resuming a different waiter.
         var last = 0
     }
 
     private let state = Mutex(State())
 
-    /// Has no value yet.
     package init() {}
 
-    /// Hands the value to all tasks that wait, and to those that ask later.
+    /// Sets the value and resumes all waiting tasks. Later callers receive it immediately.
     package func give(_ value: Value) {
         let waiters = state.withLock { state in
             defer { state.waiters = [] }
@@ -42,10 +41,10 @@ package final class PendingAnswer<Value: Sendable>: Sendable {
         for waiter in waiters { waiter.continuation.resume(returning: value) }
     }
 
-    /// Nil while there is none.
+    /// The value, or nil if it has not been set yet.
     package var given: Value? { state.withLock { $0.value } }
 
-    /// Nil at the deadline.
+    /// Waits for the value. Returns nil if the deadline passes first.
     package func value(by deadline: Moment, time: any TimeSource) async -> Value? {
         var alarm: Alarm?
         defer { alarm?.callOff() }

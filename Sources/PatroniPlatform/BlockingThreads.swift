@@ -1,11 +1,13 @@
-// Threads for calls that block: made when they are needed, kept a while for the next call.
+// A thread pool for blocking calls. Threads are created on demand and exit after an idle timeout.
 
 import Dispatch
 import Synchronization
 
-/// Gives every call a thread at once. The thread that was busy last is called first, so that surplus threads stay idle and end.
+/// Runs every call on a thread immediately. The most recently used thread is reused first, so that surplus threads stay
+/// idle and exit.
 final class BlockingThreads: Sendable {
-    /// A little longer than the usual `loop_wait`: a quiet agent makes no threads.
+    /// The shared pool. Its idle timeout slightly exceeds the default `loop_wait`, so an idle agent creates no new
+    /// threads.
     static let shared = BlockingThreads(patience: .seconds(12))
 
     private struct State {
@@ -20,7 +22,7 @@ final class BlockingThreads: Sendable {
     private let state = Mutex(State())
     private let patience: DispatchTimeInterval
 
-    /// `patience`: how long a thread waits for the next call.
+    /// Creates a pool whose threads exit after being idle for the given time.
     init(patience: DispatchTimeInterval) { self.patience = patience }
 
     var count: Int { state.withLock { $0.count } }
@@ -35,14 +37,15 @@ final class BlockingThreads: Sendable {
         switch help {
         case .call(let bell): bell.signal()
         case .newThread:
-            // Enough for everything that blocks; memory is taken only as it is used.
+            // The stack is large enough for every blocking call, and its memory is committed only when used.
             let code = OwnThread.start(name: "blocking", stackBytes: 2 << 20) { self.serve() }
             if code == 0 { return }
             let others = state.withLock { state in
                 state.count -= 1
                 return state.count
             }
-            // Another thread takes the work when it is free. Without one it would hang silently; a crash says what is wrong.
+            // An existing thread runs the work when it becomes free. With no threads the work would hang silently, so
+            // this crashes with a message.
             precondition(others > 0, "cannot start a thread: \(Errno(code).description)")
         }
     }
@@ -59,7 +62,7 @@ final class BlockingThreads: Sendable {
                 body()
                 continue
             }
-            // One thread always stays: work must go on when the machine has no thread to give.
+            // The last thread never exits, so that work can continue if the system cannot create threads.
             if isLast {
                 bell.wait()
             } else if bell.wait(timeout: .now() + patience) == .timedOut, leaves(bell) {
@@ -68,7 +71,8 @@ final class BlockingThreads: Sendable {
         }
     }
 
-    /// False when the thread has got another call after all. The last thread never leaves: it waits here for its next call.
+    /// Removes an idle thread from the pool. Returns false if the thread has just been given work or is the last one,
+    /// in which case this waits for its next call.
     private func leaves(_ bell: DispatchSemaphore) -> Bool {
         let isLeaving = state.withLock { state -> Bool in
             guard state.count > 1, let place = state.idle.firstIndex(where: { $0 === bell }) else { return false }
@@ -81,7 +85,8 @@ final class BlockingThreads: Sendable {
     }
 }
 
-/// Limits how many calls run at the same time; the others wait in their order: a dead disk must not take all threads.
+/// Limits the number of concurrent blocking calls and queues the rest in order, so that a failed disk cannot occupy all
+/// threads.
 final class BlockingCalls: Sendable {
     private struct State {
         var running = 0

@@ -1,15 +1,15 @@
-// Tells when descriptors can be read: one thread waits for all of them.
+// Monitors file descriptors for readability on a single thread.
 
 import CPlatform
 import Glibc
 import Synchronization
 
-/// For the few descriptors that are quiet for days: signals, the end of processes.
+/// Monitors the few descriptors that are idle for long periods, such as those for signals and process exits.
 final class DescriptorWatch: Sendable {
     static let shared = DescriptorWatch()
 
     private struct Entry {
-        /// Stays open as long as it is watched.
+        /// The descriptor, which is retained so that it stays open while it is monitored.
         var descriptor: Descriptor
         var ready: @Sendable () -> Void
     }
@@ -20,11 +20,12 @@ final class DescriptorWatch: Sendable {
     private init() {
         watch = cplatform_watch_create()
         let code = watch < 0 ? errno : OwnThread.start(name: "events", stackBytes: 256 * 1024) { [self] in run() }
-        // Without this thread the end of PostgreSQL and every signal would go unnoticed.
+        // Without this thread, signals and the exit of PostgreSQL would go undetected.
         precondition(code == 0, "cannot watch descriptors: \(Errno(code).description)")
     }
 
-    /// Calls `ready` once, on the watching thread, which it must not hold up. The number is for ``forget(_:)``.
+    /// Calls `ready` once when the descriptor becomes readable. It runs on the monitor thread and must not block.
+    /// Returns an ID for ``cancel(_:)``.
     @discardableResult
     func once(_ descriptor: Descriptor, _ ready: @escaping @Sendable () -> Void) -> UInt64 {
         state.withLock { state in

@@ -1,18 +1,19 @@
-// Starting a program that outlives the agent.
+// Starts subprocesses that can outlive the agent.
 
 import CPlatform
 import SystemPackage
 
-/// A program that could not be started.
+/// A failure to start a subprocess.
 package struct SpawnError: Error, Sendable, Hashable, CustomStringConvertible {
     package var executable: FilePath
     package var cause: Errno
     package var description: String { "could not start \(executable): \(cause)" }
 }
 
-/// Programs in a session of their own. They inherit no descriptor but those they are given, or stdout and stderr.
+/// Starts subprocesses in their own session. They inherit only the descriptors that are passed, with stdout and stderr
+/// as defaults.
 package enum DetachedProcess {
-    /// Starts `executable` (a path); it is our child while we live, and is reaped through the returned handle.
+    /// Starts the executable at the given path as a child of this process. The returned handle reaps it.
     package static func start(
         _ executable: FilePath, _ arguments: [String], environment: [String: String], input: Int32? = nil,
         output: Int32? = nil, errorOutput: Int32? = nil
@@ -25,16 +26,17 @@ package enum DetachedProcess {
             }
         }
         guard code == 0 else { throw SpawnError(executable: executable, cause: Errno(code)) }
-        // Only this process can reap its child, so there is a handle even if the child died at once.
+        // Only this process can reap its child, so a handle exists even if the child has already exited.
         guard let handle = ProcessHandle(pid: pid, isOurChild: true) else {
             throw SpawnError(executable: executable, cause: .noSuchProcess)
         }
-        // Keeps the handle until the child has ended, so that the child is always reaped.
+        // This task retains the handle until the child exits, so that the child is always reaped.
         Task { await handle.waitForExit() }
         return handle
     }
 
-    /// Starts `executable` (a path) as a child of process 1, or of the nearest subreaper. The handle has no exit status.
+    /// Starts the executable at the given path as a child of PID 1 or of the nearest subreaper. The handle has no exit
+    /// status.
     package static func startOrphan(
         _ executable: FilePath, _ arguments: [String], environment: [String: String]
     ) throws(SpawnError) -> ProcessHandle {
@@ -62,7 +64,7 @@ package enum DetachedProcess {
         defer { for copy in copies { copy.deallocate() } }
         let pointers = copies.map(\.baseAddress) + [nil]
         return pointers.withUnsafeBufferPointer { buffer in
-            // The array has at least its closing nil, so there is a base address.
+            // The array always contains its terminating nil, so it has a base address.
             withUnsafePointer(to: nil as UnsafeMutablePointer<CChar>?) { none in body(buffer.baseAddress ?? none) }
         }
     }

@@ -5,28 +5,28 @@ import SystemPackage
 
 /// The operations, other than ``AtomicFile``, on files that must survive a power failure.
 package enum DurableFile {
-    /// Removes a file or link; a missing one is no error.
+    /// Removes a file or symbolic link. A missing file is not an error.
     package static func remove(_ path: FilePath) throws(FileError) {
         if unlink(path.string) != 0, errno != ENOENT { throw FileError("remove", path, .last) }
     }
 
-    /// Moves a file or directory; both names are durable afterwards.
+    /// Renames a file or directory and syncs both parent directories.
     package static func move(_ path: FilePath, to target: FilePath) throws(FileError) {
         guard rename(path.string, target.string) == 0 else { throw FileError("rename", path, .last) }
         try syncDirectory(target.parent)
         if target.parent != path.parent { try syncDirectory(path.parent) }
     }
 
-    /// Flushes the names in a directory.
+    /// Syncs the entries of a directory to disk.
     package static func syncDirectory(_ path: FilePath) throws(FileError) {
         let fd = open(path.string, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard fd >= 0 else { throw FileError("open directory", path, .last) }
         defer { close(fd) }
-        // Some file systems can't flush a directory and say so with EINVAL; there is nothing else to do then.
+        // EINVAL is ignored, because some file systems do not support syncing a directory.
         if fsync(fd) != 0, errno != EINVAL { throw FileError("flush directory", path, .last) }
     }
 
-    /// Writes all of the bytes; `path` is for the error.
+    /// Writes all bytes to the descriptor. `path` is used only in the error.
     package static func append(_ bytes: ArraySlice<UInt8>, to fd: Int32, _ path: FilePath) throws(FileError) {
         var rest = bytes
         while !rest.isEmpty {

@@ -1,15 +1,15 @@
-// A small process that ends PostgreSQL when the lease is over, even when the agent can't.
+// A small process that kills PostgreSQL when the lease expires, even if the agent cannot.
 
 import CFencer
 import Glibc
 import PatroniSupport
 import SystemPackage
 
-/// The fencer of one data directory. It outlives an agent that is killed, until the deadline has passed.
+/// The fencer of one data directory. If the agent is killed, the fencer keeps running until the deadline has passed.
 ///
-/// CFencer tells how it works. The agent only writes a deadline into memory that both share, so nothing here ever waits.
+/// The implementation is in CFencer. The agent only writes a deadline to shared memory, so these methods never wait.
 package final class Fencer: Sendable {
-    /// The fencer has ended PostgreSQL, which the agent had failed to do.
+    /// A record that the fencer killed PostgreSQL because the agent had not stopped it.
     package struct Strike: Sendable, Hashable {
         package var at: Moment
         package var processes: Int
@@ -19,17 +19,17 @@ package final class Fencer: Sendable {
     private let page: SharedPage
     private let process: ProcessHandle
 
-    /// `directory` is where PostgreSQL's processes work, without symbolic links; `server`: the postmaster, if one runs. Blocking,
-    /// for a millisecond.
+    /// Starts a fencer. `directory` is the working directory of PostgreSQL's processes, without symbolic links.
+    /// `server` is the postmaster, if one is running. This call blocks for about a millisecond.
     ///
-    /// A fencer that an earlier agent has left there is replaced without a gap: its deadline holds until another is set, and the
-    /// new fencer learns which postmaster it guarded.
+    /// A fencer left by an earlier agent is replaced without a gap. The new fencer inherits its postmaster, and its
+    /// deadline until another is set.
     package static func start(
         guarding directory: FilePath, server: ProcessHandle? = nil
     ) throws(Errno) -> (Fencer, earlier: Strike?) {
         let earlier = predecessors(directory)
         let fencer = try Fencer(directory)
-        // The postmaster is named before the deadline is set, which may be over already.
+        // The postmaster is set before the deadline, which might already have passed.
         if let server {
             fencer.guards(server)
         } else if let known = earlier.compactMap(\.page.server).first {
@@ -50,34 +50,35 @@ package final class Fencer: Sendable {
         self.pid = pid
         guard let process = ProcessHandle(pid: pid, isOurChild: true) else { throw .noSuchProcess }
         self.process = process
-        // Keeps the handle, so that the fencer is reaped when it ends.
+        // This task retains the handle, so that the fencer is reaped when it exits.
         Task { await process.waitForExit() }
     }
 
-    /// PostgreSQL may run until then; nil: without a limit.
+    /// Sets the time at which the fencer kills PostgreSQL. Nil removes the deadline.
     package func limit(to deadline: Moment?) {
         let before = page.deadline
         page.set(deadline)
-        // Wakes the fencer for every new deadline. While it sleeps until the earlier one it would notice a later one by itself;
-        // but once a deadline is served it sleeps for good, and the next lease would have no end.
+        // The fencer is woken for every new deadline. It would find a later deadline when the earlier one passes, but
+        // after it has enforced a deadline it sleeps indefinitely and would miss the next lease.
         if deadline != nil, deadline != before { _ = try? process.send(cfencer_wake_signal()) }
     }
 
-    /// From then on the agent holds PostgreSQL still. If the fencer sleeps through the moment, as the whole machine did, it ends
-    /// PostgreSQL when it wakes up.
+    /// Sets the time from which the agent suspends PostgreSQL. If the fencer sleeps through that time because the whole
+    /// host was suspended, it kills PostgreSQL when it wakes up.
     package func expectHold(from moment: Moment?) {
         let before = page.heldFrom
         page.expectHold(from: moment)
-        // The fencer wakes at the previous moment and finds a later one by itself. It would be late for an earlier one.
+        // The fencer wakes at the previously set time and then reads a later one, so it needs a signal only for an
+        // earlier one or if no wake-up is pending.
         if let moment, before.map({ $0 <= SystemTime().now || moment < $0 }) ?? true, moment != before {
             _ = try? process.send(cfencer_wake_signal())
         }
     }
 
-    /// Names the postmaster that the fencer is to end, with all its children: they may have any name and hide where they work.
-    /// Until then it looks for programs called `postgres` in the directory.
+    /// Sets the postmaster that the fencer kills, together with all its children regardless of their names and working
+    /// directories. Until then, the fencer searches for processes named `postgres` in the directory.
     package func guards(_ postmaster: ProcessHandle) {
-        // Where /proc hides the start time, 0 matches no process, and ``seesServer`` says so.
+        // If /proc hides the start time, 0 matches no process and ``seesServer`` is false.
         guards(SharedPage.Server(pid: postmaster.pid, startTicks: postmaster.startTicks ?? 0))
     }
 
@@ -87,10 +88,12 @@ package final class Fencer: Sendable {
         _ = try? process.send(cfencer_wake_signal())
     }
 
-    /// Whether the fencer has found the postmaster and may end it; nil: none was named, or the fencer has yet to look.
+    /// Whether the fencer has found the postmaster and is permitted to kill it. It is nil if none is set or the fencer
+    /// has not checked yet.
     package var seesServer: Bool? { page.server == nil ? nil : page.seesServer }
 
-    /// Why a fencer of this user could not end that postmaster; nil: it could, which a running one shows by ``seesServer``. Blocking.
+    /// Returns the reason why a fencer of this user could not kill the postmaster, or nil if it could. A running fencer
+    /// confirms that through ``seesServer``. This call blocks.
     package static func obstacle(to postmaster: ProcessHandle) -> String? {
         if ProcessTable.entry(postmaster.pid) == nil {
             return "/proc hides PostgreSQL (pid \(postmaster.pid)) from this user"
@@ -99,12 +102,13 @@ package final class Fencer: Sendable {
     }
 
     package var deadline: Moment? { page.deadline }
-    /// The last time that the fencer had to act, until ``forgetStrike()``: the next agent need not hear of it again.
+    /// The most recent kill by the fencer. ``clearLastKill()`` removes it, so that the next agent does not report it
+    /// again.
     package var strike: Strike? { page.strike }
     package func forgetStrike() { page.forgetStrike() }
     package var hasEnded: Bool { process.hasExited }
 
-    /// Ends the fencer: there is nothing to guard any more.
+    /// Clears the deadline and kills the fencer.
     package func end() {
         page.set(nil)
         _ = try? process.send(SIGKILL)
@@ -121,9 +125,10 @@ package final class Fencer: Sendable {
     }
 }
 
-/// The memory that agent and fencer share.
+/// The memory that the agent and the fencer share.
 ///
-/// `nonisolated(unsafe)`: every access is a single atomic one in C, and the memory stays as long as this object.
+/// `nonisolated(unsafe)` is safe because every access is a single atomic operation in C, and the mapping lives as long
+/// as this object.
 final class SharedPage: Sendable {
     private nonisolated(unsafe) let page: OpaquePointer
 
@@ -135,8 +140,8 @@ final class SharedPage: Sendable {
         return nanoseconds == .max ? nil : Moment(nanoseconds: nanoseconds)
     }
 
-    /// The deadline, unless it has been served already: a server that runs there by now was started since, and this deadline is
-    /// not about it.
+    /// The deadline, unless it has already been enforced. A server that is running after enforcement was started later,
+    /// and the deadline does not apply to it.
     var openDeadline: Moment? {
         var processes: Int32 = 0
         guard let deadline, cfencer_fenced_at(page, &processes) < deadline.nanoseconds else { return nil }

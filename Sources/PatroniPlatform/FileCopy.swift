@@ -1,11 +1,12 @@
-// Copies files, by reference where the file system can, and flushes the copy. Blocking: call it off the cooperative pool.
+// Copies files, using reflinks if the file system supports them, and syncs the copy. All functions block and must run
+// off the cooperative pool.
 
 import CPlatform
 import Glibc
 import SystemPackage
 
 package enum FileCopy {
-    /// Makes a new file of the same size, of which the first `count` bytes are copied; what follows is a hole.
+    /// Creates a file of the same size as `source` and copies its first `count` bytes. The rest of the file is a hole.
     package static func make(_ path: FilePath, from source: FilePath, first count: Int) throws(FileError) {
         let input = try FileReading.opened(source)
         defer { close(input) }
@@ -24,12 +25,12 @@ package enum FileCopy {
         _ count: Int, from input: Int32, _ source: FilePath, to output: Int32, _ path: FilePath
     ) throws(FileError) {
         var left = count
-        // The kernel shares the blocks, or at least spares the way through this process.
+        // The kernel shares the blocks, or at least copies them without going through this process.
         while left > 0 {
             let done = cplatform_copy_range(input, output, left)
             if done < 0, errno == EINTR { continue }
             if done < 0, errno == ENOSPC || errno == EDQUOT || errno == EIO { throw FileError("write", path, .last) }
-            // Not between these two file systems.
+            // An in-kernel copy is not supported between these file systems, so the rest is copied with read and write.
             if done <= 0 { break }
             left -= done
         }
@@ -46,7 +47,7 @@ package enum FileCopy {
 }
 
 extension FileReading {
-    /// How many bytes a file takes on its disk; 0 when it is not there.
+    /// Returns the number of bytes that a file occupies on disk, or 0 if it does not exist.
     package static func space(of path: FilePath) -> Int {
         ((try? status(path, followsLinks: false)) ?? nil).map { Int($0.st_blocks) * 512 } ?? 0
     }

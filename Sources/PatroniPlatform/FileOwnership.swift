@@ -1,17 +1,17 @@
-// Owner and mode of files, and the space on their disks. Blocking: call it off the cooperative pool.
+// File ownership, file modes and free disk space. All functions block and must run off the cooperative pool.
 
 import Glibc
 import PatroniSupport
 import SystemPackage
 
-/// Owner and mode of a file or directory, links followed.
+/// The owner and mode of a file or directory. Symbolic links are followed.
 package struct FileOwnership: Sendable, Hashable {
     package var user: UInt32
     package var group: UInt32
-    /// Permission bits with set-uid, set-gid and sticky: `0o2770`.
+    /// The permission bits, including setuid, setgid and sticky, such as `0o2770`.
     package var mode: UInt32
 
-    /// Nil when nothing is there.
+    /// Returns nil if the path does not exist.
     package static func of(_ path: FilePath) throws(FileError) -> FileOwnership? {
         guard let info = try FileReading.status(path, followsLinks: true) else { return nil }
         return FileOwnership(user: info.st_uid, group: info.st_gid, mode: info.st_mode & 0o7777)
@@ -21,14 +21,14 @@ package struct FileOwnership: Sendable, Hashable {
         if chmod(path.string, mode) != 0 { throw FileError("set the mode of", path, .last) }
     }
 
-    /// As `chmod` takes it: `0750`, `2770`.
+    /// Formats a mode in octal, such as `0750` or `2770`.
     package static func text(mode: UInt32) -> String { mode.padded(4, radix: 8) }
 }
 
-/// How full a file system is.
+/// The capacity and free space of a file system.
 package struct FileSystemSpace: Sendable, Hashable {
     package var size: UInt64
-    /// What a user without privileges may still write.
+    /// The number of bytes available to an unprivileged user.
     package var available: UInt64
     package var isReadOnly: Bool
 
@@ -45,6 +45,6 @@ package struct FileSystemSpace: Sendable, Hashable {
 extension Machine {
     package static var userID: UInt32 { geteuid() }
 
-    /// May this process write to what is at the path? False when nothing is there.
+    /// Returns whether this process can write to the path. Returns false if the path does not exist.
     package static func mayWrite(_ path: FilePath) -> Bool { access(path.string, W_OK) == 0 }
 }

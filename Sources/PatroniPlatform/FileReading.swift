@@ -1,9 +1,9 @@
-// Reading files and directories, with a bound on everything. Blocking: call it off the cooperative pool.
+// Reads files and directories, with size limits. All functions block and must run off the cooperative pool.
 
 import Glibc
 import SystemPackage
 
-/// A file that could not be read or written: which one, what was tried, and why.
+/// A failed file operation, with its path and cause.
 package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
     package var operation: String
     package var path: FilePath
@@ -34,21 +34,21 @@ package struct FileError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String { "could not \(operation) \(path): \(cause)" }
 }
 
-/// What a path leads to.
+/// The type of a file system entry.
 package enum FileKind: Sendable, Hashable {
     case file, directory, link, other
 }
 
-/// Looking at files.
+/// Read-only file operations.
 package enum FileReading {
-    /// The whole file; an error when it is larger than `limit`.
+    /// Reads the whole file. Throws if it is larger than `limit`.
     package static func bytes(_ path: FilePath, limit: Int = 1 << 20) throws(FileError) -> [UInt8] {
         let fd = try opened(path)
         defer { close(fd) }
         return try bytes(of: fd, named: path, limit: limit)
     }
 
-    /// The same of a descriptor that is open, such as standard input.
+    /// Reads an open descriptor, such as standard input, until EOF. Throws if there are more than `limit` bytes.
     package static func bytes(of fd: Int32, named path: FilePath, limit: Int) throws(FileError) -> [UInt8] {
         var contents: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: min(limit + 1, 16384))
@@ -62,12 +62,12 @@ package enum FileReading {
         }
     }
 
-    /// The file as text; bytes that are no UTF-8 are replaced.
+    /// Reads the file as text, replacing invalid UTF-8 sequences.
     package static func text(_ path: FilePath, limit: Int = 1 << 20) throws(FileError) -> String {
         String(decoding: try bytes(path, limit: limit), as: UTF8.self)
     }
 
-    /// The last bytes of a file, however large it is.
+    /// Reads up to `limit` bytes from the end of a file of any size.
     package static func end(of path: FilePath, atMost limit: Int) throws(FileError) -> [UInt8] {
         let fd = try opened(path)
         defer { close(fd) }
@@ -76,14 +76,14 @@ package enum FileReading {
         return try part(of: fd, named: path, from: max(0, Int(size) - limit), count: limit)
     }
 
-    /// Up to `count` bytes from the place `offset` on; fewer when the file ends before.
+    /// Reads up to `count` bytes starting at `offset`.
     package static func part(of path: FilePath, from offset: Int, count: Int) throws(FileError) -> [UInt8] {
         let fd = try opened(path)
         defer { close(fd) }
         return try part(of: fd, named: path, from: offset, count: count)
     }
 
-    /// The caller closes the descriptor.
+    /// Opens a file for reading. The caller must close the descriptor.
     static func opened(_ path: FilePath) throws(FileError) -> Int32 {
         let fd = open(path.string, O_RDONLY | O_CLOEXEC)
         guard fd >= 0 else { throw FileError("open", path, .last) }
@@ -107,7 +107,7 @@ package enum FileReading {
         return Array(contents[..<filled])
     }
 
-    /// The entries of a directory without `.` and `..`, sorted.
+    /// Returns the sorted entries of a directory, without `.` and `..`.
     package static func names(in directory: FilePath) throws(FileError) -> [String] {
         guard let stream = opendir(directory.string) else { throw FileError("open directory", directory, .last) }
         defer { closedir(stream) }
@@ -125,7 +125,7 @@ package enum FileReading {
         }
     }
 
-    /// Where a symbolic link points to; nil when it is none.
+    /// Returns the target of a symbolic link, or nil if the path is not a link.
     package static func link(_ path: FilePath) -> FilePath? { linkText(path).map { FilePath($0) } }
 
     /// Returns the target of a symbolic link exactly as it is stored, including repeated and trailing separators.
@@ -134,20 +134,21 @@ package enum FileReading {
         return readlink(path.string, &buffer, buffer.count - 1) < 0 ? nil : String(cString: buffer)
     }
 
-    /// The path without any link in it; nil when it leads nowhere.
+    /// Returns the path with all symbolic links resolved, or nil if it does not exist.
     package static func realPath(_ path: FilePath) -> FilePath? {
         guard let resolved = realpath(path.string, nil) else { return nil }
         defer { free(resolved) }
         return FilePath(String(cString: resolved))
     }
 
-    /// Where something is or will be: links on the way are followed as far as they lead.
+    /// Resolves the symbolic links in the part of the path that exists, and appends the rest unchanged.
     package static func placeOf(_ path: FilePath) -> FilePath {
         if let resolved = realPath(path) { return resolved }
         return path.parent == path ? path : placeOf(path.parent).appending(path.fileName)
     }
 
-    /// Nil when nothing is there. Links are followed unless `followsLinks` is false.
+    /// Returns the type of the entry, or nil if it does not exist. Symbolic links are followed unless `followsLinks` is
+    /// false.
     package static func kind(_ path: FilePath, followsLinks: Bool = true) throws(FileError) -> FileKind? {
         guard let info = try status(path, followsLinks: followsLinks) else { return nil }
         return switch info.st_mode & S_IFMT {
@@ -158,10 +159,10 @@ package enum FileReading {
         }
     }
 
-    /// True when something is there and can be seen; errors count as no.
+    /// Returns whether the path exists and is accessible. Any error returns false.
     package static func exists(_ path: FilePath) -> Bool { access(path.string, F_OK) == 0 }
 
-    /// True when both paths lead to the same file or directory, by whatever way.
+    /// Returns whether both paths refer to the same file or directory.
     package static func areSame(_ one: FilePath, _ other: FilePath) -> Bool {
         guard let one = try? status(one, followsLinks: true), let other = try? status(other, followsLinks: true) else {
             return false

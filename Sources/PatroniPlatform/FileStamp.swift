@@ -1,9 +1,10 @@
-// Tells whether a file has changed since it was read. Links are followed, as Kubernetes changes mounted secrets by them.
+// Detects changes to a file. Symbolic links are followed, because Kubernetes updates mounted secrets by replacing
+// links.
 
 import Glibc
 import SystemPackage
 
-/// What tells one version of a file from the next without reading it.
+/// File metadata that distinguishes versions of a file without reading it.
 package struct FileStamp: Sendable, Hashable {
     private var device: UInt64
     private var number: UInt64
@@ -11,7 +12,7 @@ package struct FileStamp: Sendable, Hashable {
     private var seconds: Int
     private var nanoseconds: Int
 
-    /// Nil when nothing is there. Blocking.
+    /// Returns nil if the file does not exist. This call blocks.
     package init?(_ path: FilePath) {
         var info = stat()
         guard stat(path.string, &info) == 0 else { return nil }
@@ -22,12 +23,13 @@ package struct FileStamp: Sendable, Hashable {
         nanoseconds = info.st_mtim.tv_nsec
     }
 
-    /// Whether files can be linked and renamed from one folder to the other; nil when one is missing. Blocking.
+    /// Returns whether files can be linked and renamed between the two directories, or nil if either is missing. This
+    /// call blocks.
     package static func areOnOneDisk(_ one: FilePath, _ other: FilePath) -> Bool? {
         guard let one = FileStamp(one), let other = FileStamp(other) else { return nil }
         return one.device == other.device
     }
 
-    /// One for each file, nil for those that are missing. Blocking.
+    /// Returns a stamp for each path, or nil for a missing file. This call blocks.
     package static func all(_ paths: [FilePath]) -> [FileStamp?] { paths.map { FileStamp($0) } }
 }

@@ -1,11 +1,11 @@
-// Whole directories: making and removing them. Blocking: call it off the cooperative pool.
+// Creates and removes directory trees. All functions block and must run off the cooperative pool.
 
 import Glibc
 import SystemPackage
 
-/// Directories with everything below them.
+/// Recursive directory operations.
 package enum FileTree {
-    /// Makes a directory and what is missing above it; one that is there keeps its mode.
+    /// Creates a directory and any missing parents. An existing directory keeps its mode.
     package static func create(_ path: FilePath, mode: UInt32 = 0o700) throws(FileError) {
         if try FileReading.kind(path) == .directory { return }
         let parent = path.parent
@@ -13,7 +13,7 @@ package enum FileTree {
         if mkdir(path.string, mode) != 0, errno != EEXIST { throw FileError("create directory", path, .last) }
     }
 
-    /// Removes what is at `path` with everything below it. Links are removed, never what they point to.
+    /// Removes `path` recursively. Symbolic links are removed but never followed.
     package static func remove(_ path: FilePath) throws(FileError) {
         switch try FileReading.kind(path, followsLinks: false) {
         case nil: return
@@ -24,9 +24,9 @@ package enum FileTree {
         }
     }
 
-    /// Removes everything inside a directory and keeps the directory itself.
+    /// Removes the contents of a directory but not the directory itself.
     package static func empty(_ path: FilePath) throws(FileError) {
-        // The kind is looked up per entry without following links, so nothing outside of `path` is ever touched.
+        // `remove` never follows links, so nothing outside `path` is affected.
         for name in try FileReading.names(in: path) { try remove(path.appending(name)) }
     }
 }

@@ -1,27 +1,28 @@
-// Process 1 of a container: reaps what it inherits, passes signals on, starts a dead agent again.
+// The init process (PID 1) of a container. It reaps orphans, forwards signals and restarts a killed agent.
 
 import CPlatform
 import Glibc
 import PatroniSupport
 import SystemPackage
 
-/// The program as process 1 starts itself once more as an ordinary child, the agent, and does only what the kernel asks
-/// of process 1. These are two processes because one that reaps every child takes the exit statuses away from the code
-/// that waits for its own programs.
+/// Runs as PID 1 and starts the same executable again as a child, which is the agent. They are separate processes
+/// because a process that reaps every child would take the exit statuses of the agent's own subprocesses.
 package struct FirstProcess: Sendable {
-    /// An agent that is killed sooner than this is not started again: what runs the container backs off better.
+    /// An agent that is killed sooner than this is not restarted, because the container runtime handles restart backoff
+    /// better.
     static let shortestLife = Duration.seconds(10)
-    /// How long PostgreSQL may take to stop after the agent has left it running, as it does in maintenance mode.
+    /// How long PostgreSQL may take to stop after the agent has exited and left it running, as in maintenance mode.
     static let patience = Duration.seconds(60)
 
     private let executable: FilePath
     private let words: [String]
     private let time: any TimeSource
 
-    /// This program with its own command line.
+    /// Uses this process's executable and command line.
     package init(time: any TimeSource = SystemTime()) {
         let this: FilePath = "/proc/self/exe"
-        // By its own path, so that it shows its own name; where that is hidden or gone, by way of /proc.
+        // The real path gives the child the correct process name. /proc/self/exe is the fallback if that path is hidden
+        // or deleted.
         executable = FileReading.link(this).flatMap { FileReading.exists($0) ? $0 : nil } ?? this
         words = CommandLine.arguments
         self.time = time
@@ -34,9 +35,9 @@ package struct FirstProcess: Sendable {
 
     private enum State {
         case running(Agent)
-        /// The agent was told to end.
+        /// The agent has received a termination signal.
         case stopping(Agent)
-        /// The agent is gone; these servers of PostgreSQL are stopping. No other process is waited for.
+        /// The agent has exited and these postmasters are shutting down. No other process is waited for.
         case leaving(status: Int32, servers: [Int32])
 
         var agent: Agent? {
@@ -47,7 +48,8 @@ package struct FirstProcess: Sendable {
         }
     }
 
-    /// Returns the exit status, the agent's own or 128 and its signal, when no PostgreSQL is left.
+    /// Runs until the agent and PostgreSQL have exited. Returns the agent's exit code, or 128 plus the number of the
+    /// signal that killed it.
     package func run() async -> Int32 {
         let signals: AsyncStream<ProcessSignal>
         var state: State
@@ -61,7 +63,7 @@ package struct FirstProcess: Sendable {
         for await signal in signals {
             if signal != .childEnded {
                 guard let agent = state.agent else { continue }
-                // The pid is the agent's until we have reaped it.
+                // The PID cannot be reused until the agent has been reaped.
                 kill(agent.pid, signal.number)
                 if signal.endsTheAgent { state = .stopping(agent) }
                 continue
@@ -72,7 +74,7 @@ package struct FirstProcess: Sendable {
     }
 
     private func start() throws(Errno) -> Agent {
-        // The agent's own arguments, as C wants them; they live as long as this process.
+        // The C strings are never freed, because they are needed for the lifetime of this process.
         let arguments = words.map { strdup($0) } + [nil]
         var pid: Int32 = 0
         let code = arguments.withUnsafeBufferPointer { list in
@@ -84,7 +86,7 @@ package struct FirstProcess: Sendable {
         return Agent(pid: pid, started: time.now)
     }
 
-    /// Collects everything that has ended; non-nil when this process may end too.
+    /// Reaps all exited children. Returns an exit status if this process can exit too.
     private func reap(_ state: inout State) -> Int32? {
         while true {
             if case .leaving(let status, let servers) = state, servers.isEmpty { return status }
@@ -110,7 +112,7 @@ package struct FirstProcess: Sendable {
         let status = signal == 0 ? code : 128 + signal
         let left = ProcessTable.children(of: Machine.processID)
         let servers = left.filter { Self.isPostmaster($0.pid) }
-        // Other processes, such as those that a script has started in the background, end with the container.
+        // Other processes, such as the background jobs of a script, are terminated with the container.
         for process in left where !servers.contains(process) { kill(process.pid, SIGTERM) }
         for server in servers {
             Self.say("the agent has ended and left PostgreSQL (pid \(server.pid)); asking it for a fast shutdown")
@@ -126,7 +128,7 @@ package struct FirstProcess: Sendable {
         return .leaving(status: status, servers: servers.map(\.pid))
     }
 
-    /// A postmaster works in its data directory, where postmaster.pid holds its pid.
+    /// Returns whether the process's working directory has a postmaster.pid that contains its PID.
     private static func isPostmaster(_ pid: Int32) -> Bool {
         let file = try? FileReading.text(FilePath("/proc/\(pid)/cwd/postmaster.pid"), limit: 4096)
         return file?.split(separator: "\n").first.flatMap { Int32($0) } == pid

@@ -1,9 +1,9 @@
-// The whole terminal for one program, and the keys that are pressed there.
+// Full-screen terminal mode and keyboard input.
 
 import CPlatform
 import Glibc
 
-/// Standard input and output, when both are a terminal.
+/// Controls the terminal if both standard input and standard output are terminals.
 package enum FullScreen {
     package struct Size: Sendable, Hashable {
         package var columns: Int
@@ -15,16 +15,17 @@ package enum FullScreen {
         }
     }
 
-    /// Nil: standard input is no terminal, or the terminal doesn't answer.
+    /// The terminal's size, or nil if standard input is not a terminal or the size query fails.
     package static var size: Size? {
         guard isatty(STDIN_FILENO) == 1 else { return nil }
         var (columns, rows): (Int32, Int32) = (0, 0)
         guard cplatform_screen_size(&columns, &rows) == 0 else { return nil }
-        // A serial line does not know its size.
+        // A serial line reports a size of zero.
         return columns > 0 && rows > 0 ? Size(columns: Int(columns), rows: Int(rows)) : Size(columns: 80, rows: 24)
     }
 
-    /// From now on the terminal is ours; it is given back at the end of the process at the latest, also when a signal ends it.
+    /// Enters full-screen mode. The terminal is restored at the latest when the process exits, even if a signal
+    /// terminates it.
     package static func take() throws(Errno) {
         let code = cplatform_screen_enter()
         if code != 0 { throw Errno(code) }
@@ -32,7 +33,7 @@ package enum FullScreen {
 
     package static func giveBack() { cplatform_screen_restore() }
 
-    /// What was typed, as the terminal sends it: one key at once, or more when they were quick. Nil: the terminal is gone.
+    /// Returns the raw bytes of one or more key presses, or nil if the terminal was closed.
     package static func typed() async -> [UInt8]? {
         await offPool {
             var bytes = [UInt8](repeating: 0, count: 64)

@@ -1,4 +1,4 @@
-// File modes inside a PostgreSQL data directory. Blocking: call it off the cooperative pool.
+// File modes inside a PostgreSQL data directory. All functions block and must run off the cooperative pool.
 
 import Glibc
 import SystemPackage
@@ -10,17 +10,17 @@ package enum GroupAccess {
 
     package static func fileMode(for path: FilePath) -> UInt32 { fileMode(in: path.parent) }
 
-    /// Creates an empty file if there is none, regardless of the umask and without fsync.
+    /// Creates an empty file unless it exists, and sets its mode regardless of the umask. The file is not synced.
     package static func createFile(_ path: FilePath) throws(FileError) {
         let mode = fileMode(for: path)
         let file = open(path.string, O_WRONLY | O_CREAT | O_CLOEXEC, mode)
         guard file >= 0 else { throw FileError("create", path, .last) }
-        // The file exists now and might already have had its effect, so a wrong mode is not reported as a failure.
+        // The file exists and might already have taken effect, so a failure to set its mode is ignored.
         _ = fchmod(file, mode)
         close(file)
     }
 
-    /// Creates a directory if there is none, regardless of the umask.
+    /// Creates a directory unless it exists, with group access if its parent has it, regardless of the umask.
     package static func createDirectory(_ path: FilePath) throws(FileError) {
         if FileReading.exists(path) { return }
         try FileTree.create(path)

@@ -1,22 +1,22 @@
-// Host names to addresses, without blocking a thread that others need.
+// Resolves host names without blocking the cooperative pool.
 
 import Glibc
 import PatroniSupport
 
-/// Asks the system's resolver.
+/// A wrapper for the system resolver.
 package enum HostResolver {
-    /// The addresses of a name, or the address itself when it is one already. Empty when there is none or the resolver
-    /// did not answer by the deadline.
+    /// Returns the IP addresses of a host name or address literal. The result is empty if resolution fails or the
+    /// deadline passes.
     package static func addresses(
         of host: String, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> [String] {
         let answer = PendingAnswer<[String]>()
-        // A name server that hangs takes no place of a call that reads files.
+        // This bypasses the limit of `offPool`, so that a hung name server cannot starve file operations.
         BlockingThreads.shared.run { answer.give(addresses(of: host)) }
         return await answer.value(by: deadline, time: time) ?? []
     }
 
-    /// The same in the resolver's order, however long it takes. Blocking.
+    /// Returns the addresses in the resolver's order. This call blocks without a timeout.
     package static func addresses(of host: String) -> [String] {
         var hints = addrinfo()
         hints.ai_family = AF_UNSPEC

@@ -1,13 +1,13 @@
-// A log line as a JSON object, as collectors of logs like it (CFG-053, CFG-056, CFG-058).
+// Formats log records as JSON objects for log collectors (CFG-053, CFG-056, CFG-058).
 
 import PatroniSupport
 
-/// Which fields a line has.
+/// The fields of a JSON log line.
 package struct LogFields: Sendable, Equatable {
     package struct Field: Sendable, Equatable {
-        /// As Python's logging calls it.
+        /// The attribute name in Python's logging module.
         package var name: String
-        /// As it stands in the line.
+        /// The key in the JSON output.
         package var shown: String
 
         package init(_ name: String, as shown: String? = nil) {
@@ -22,14 +22,14 @@ package struct LogFields: Sendable, Equatable {
 
     package init(_ fields: [Field]) { self.fields = fields }
 
-    /// The fields that a plain format names.
+    /// Extracts the fields from a plain-text log format.
     package init(in format: String) {
         fields = format.split(separator: "%(", omittingEmptySubsequences: false).dropFirst().compactMap { part in
             part.firstIndex(of: ")").map { Field(String(part[..<$0])) }
         }
     }
 
-    /// The line, without a line break at its end.
+    /// Formats a record, without a trailing line break.
     func line(_ record: LogRecord, dateFormat: String?) -> String {
         var object = JSONObject()
         for field in fields {

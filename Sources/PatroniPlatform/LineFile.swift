@@ -1,14 +1,14 @@
-// A bounded file of lines, written by another thread: the caller never waits for the disk.
+// A size-limited file of lines that is written on a background thread, so that callers never wait for the disk.
 
 import Glibc
 import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// Takes lines from any thread. The file and one older one hold at most twice `size` bytes. Lines that can't be
-/// written are lost; `trouble` is told of the first failure in a row.
+/// A thread-safe, rotating line file. The current file and one rotated file hold at most twice `size` bytes. Lines that
+/// cannot be written are dropped, and the error handler is called for the first of consecutive failures.
 package final class LineFile: Sendable {
-    /// Where, and how large one file gets.
+    /// The path and the maximum size of one file.
     package struct Place: Sendable, Hashable {
         package var path: FilePath
         package var size: Int
@@ -19,35 +19,35 @@ package final class LineFile: Sendable {
         }
     }
 
-    /// Makes its text on the writing thread; nil: there is nothing to write after all.
+    /// A closure that produces a line on the writer thread, or nil to write nothing.
     package typealias Line = @Sendable () -> String?
 
     private struct State {
         var lines: [Line] = []
         var place: Place?
         var lost = 0
-        /// A thread is writing the lines.
+        /// Whether a thread is writing the queued lines.
         var isWriting = false
     }
 
     private let state: Mutex<State>
-    /// Used by one thread at a time.
+    /// The open file, which only one thread uses at a time.
     private let file = Mutex(OpenLineFile())
     private let limit: Int
-    /// Called on the writing thread, once for a row of failures.
+    /// The error handler. It is called on the writer thread, once per series of consecutive failures.
     private let trouble: @Sendable (String) -> Void
 
-    /// No place: lines are dropped. At most `limit` lines wait.
+    /// Creates a file that queues at most `limit` lines. If the destination is nil, lines are dropped.
     package init(_ place: Place?, limit: Int = 256, trouble: @escaping @Sendable (String) -> Void) {
         state = Mutex(State(place: place))
         self.limit = limit
         self.trouble = trouble
     }
 
-    /// Writes there from now on.
+    /// Changes the destination for subsequent writes.
     package func use(_ place: Place?) { state.withLock { $0.place = place } }
 
-    /// Queues a line; drops it when too many wait, or when there is nowhere to write.
+    /// Queues a line. The line is dropped if the queue is full or there is no destination.
     package func write(_ line: @escaping Line) {
         let needsThread = state.withLock { state in
             guard state.place != nil else { return false }
@@ -62,7 +62,7 @@ package final class LineFile: Sendable {
         if needsThread { BlockingThreads.shared.run { self.drain() } }
     }
 
-    /// Waits until everything queued so far is written, but not past the deadline.
+    /// Waits until all queued lines are written or the deadline passes.
     package func flush(by deadline: Moment) {
         while SystemTime().now < deadline {
             if state.withLock({ !$0.isWriting }) { return }
@@ -72,7 +72,7 @@ package final class LineFile: Sendable {
 
     private func drain() {
         while let (lines, place, lost) = next() {
-            // The texts are made outside the lock: that takes time, and may use this file itself.
+            // The lines are produced outside the lock, because that takes time and can write to this file again.
             let texts = lines.compactMap { $0() }
             let problem = file.withLock { file in
                 var problem: String?
@@ -103,14 +103,14 @@ package final class LineFile: Sendable {
     }
 }
 
-/// The open file.
+/// The descriptor and state of the current file.
 private final class OpenLineFile {
-    /// The last lines could not be written, and `trouble` has been told.
+    /// Whether the previous write failed and has been reported.
     var isInTrouble = false
     private var place: LineFile.Place?
     private var descriptor: Int32 = -1
     private var size = 0
-    /// The file ends in the middle of a line: a crash or a full disk cut it off.
+    /// Whether the file ends in the middle of a line because of a crash or a full disk.
     private var isTorn = false
 
     func append(_ line: String, _ place: LineFile.Place) throws(FileError) {
@@ -129,7 +129,7 @@ private final class OpenLineFile {
         descriptor = -1
     }
 
-    /// False when the file was moved away or removed.
+    /// Whether the path still refers to the open file, which is false after a rename or removal.
     private var isStillThere: Bool {
         var (open, named) = (stat(), stat())
         guard descriptor >= 0, let path = place?.path, fstat(descriptor, &open) == 0, stat(path.string, &named) == 0
@@ -153,7 +153,7 @@ private final class OpenLineFile {
         isTorn = size > 0 && pread(descriptor, &last, 1, off_t(size - 1)) == 1 && last != UInt8(ascii: "\n")
     }
 
-    /// The file becomes the older one, and replaces that.
+    /// Renames the file with the suffix `.1`, replacing the previous rotated file, and opens a new one.
     private func rotate(_ path: FilePath) throws(FileError) {
         close()
         guard rename(path.string, path.appendingSuffix(".1").string) == 0 else {

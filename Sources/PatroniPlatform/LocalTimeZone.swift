@@ -1,11 +1,11 @@
-// The machine's time zone, for texts that people read.
+// The host's time zone, for human-readable output.
 
 import Glibc
 import PatroniSupport
 import SystemPackage
 
 package enum LocalTimeZone {
-    /// Seconds east of UTC at that time.
+    /// Returns the offset in seconds east of UTC at the given time.
     package static func offset(at time: WallTime) -> Int {
         var seconds = time_t(time.secondsSince1970)
         var parts = tm()
@@ -13,12 +13,12 @@ package enum LocalTimeZone {
         return Int(parts.tm_gmtoff)
     }
 
-    /// ISO 8601 with the local offset.
+    /// Formats a time in ISO 8601 with the local offset.
     package static func iso8601(_ time: WallTime) -> String { time.iso8601(offset: offset(at: time)) }
 }
 
 extension FileReading {
-    /// When the file was last written; nil when it can't be asked. Blocking.
+    /// Returns the file's modification time, or nil if it cannot be read. This call blocks.
     package static func modificationTime(_ path: FilePath) -> WallTime? {
         var status = stat()
         guard stat(path.string, &status) == 0 else { return nil }

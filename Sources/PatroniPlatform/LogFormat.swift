@@ -1,11 +1,11 @@
-// A log line in Python's % format, because `log.format` is written that way (HA-347, HA-368, CFG-056).
+// Formats log lines with Python's % syntax, which `log.format` uses (HA-347, HA-368, CFG-056).
 
 import Glibc
 import Logging
 import PatroniSupport
 import SystemPackage
 
-/// Everything a line can tell.
+/// The fields of one log entry.
 struct LogRecord: Sendable {
     var time: WallTime
     var level: Logger.Level
@@ -16,7 +16,7 @@ struct LogRecord: Sendable {
     var thread: UInt
     var message: String
 
-    /// Python has fewer levels.
+    /// The name of the corresponding Python log level. Python has fewer levels than swift-log.
     var levelName: String {
         switch level {
         case .trace, .debug: "DEBUG"
@@ -40,7 +40,7 @@ struct LogRecord: Sendable {
     fileprivate var fileName: String { FilePath(file).fileName }
 }
 
-/// A format taken apart once, used for every line.
+/// A parsed log format.
 struct LogFormat: Sendable {
     private enum Part: Sendable {
         case literal(String)
@@ -50,7 +50,7 @@ struct LogFormat: Sendable {
     private let parts: [Part]
     private let dateFormat: String?
 
-    /// Understands `%(name)s` with flags, width and precision, and `%%`; anything else stands for itself.
+    /// Parses `%%` and `%(name)s` with flags, width and precision. All other text is literal.
     init(_ format: String, dateFormat: String? = nil) {
         self.dateFormat = dateFormat
         var parts: [Part] = []
@@ -101,7 +101,7 @@ struct LogFormat: Sendable {
         return (.field(name: name, isLeft: isLeft, isZero: isZero, width: width, precision: precision), rest)
     }
 
-    /// The line, without a line break at its end.
+    /// Formats a record, without a trailing line break.
     func line(_ record: LogRecord) -> String {
         var record = record
         record.message = Self.escaped(record.message)
@@ -118,7 +118,7 @@ struct LogFormat: Sendable {
         return out
     }
 
-    /// Indents continuation lines and spells out control characters, so that text from outside cannot forge a log entry.
+    /// Indents continuation lines and escapes control characters, so that untrusted text cannot forge a log entry.
     private static func escaped(_ message: String) -> String {
         guard message.unicodeScalars.contains(where: \.isTerminalControl) else { return message }
         var out = ""
@@ -157,7 +157,7 @@ extension LogRecord {
         case real(Double)
     }
 
-    /// What Python's logging calls by this name; nil when it has no such thing.
+    /// Returns the value of a Python logging attribute, or nil if the name is unknown.
     func value(_ name: String, dateFormat: String?) -> Value? {
         switch name {
         case "asctime": .text(timeText(dateFormat))
@@ -182,7 +182,7 @@ extension LogRecord {
         }
     }
 
-    /// Local time: `2026-11-21 05:00:00,123`, or what the date format says, then without milliseconds.
+    /// Formats the local time as `2026-11-21 05:00:00,123`, or with `dateFormat` and without milliseconds.
     private func timeText(_ dateFormat: String?) -> String {
         var seconds = time_t(time.secondsSince1970)
         var parts = tm()

@@ -1,4 +1,5 @@
-// swift-log as Patroni logs: one format, levels by logger's name, changed at any time (CFG-053 to CFG-065).
+// A swift-log backend that logs like Patroni, with one format and per-logger levels that can change at run time
+// (CFG-053 to CFG-065).
 
 import Glibc
 import Logging
@@ -6,17 +7,17 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// How to log.
+/// The logging configuration.
 package struct LogOptions: Sendable, Equatable {
-    /// DEBUG, INFO, WARNING, ERROR or CRITICAL.
+    /// The root level: DEBUG, INFO, WARNING, ERROR or CRITICAL.
     package var level = "DEBUG"
-    /// Levels of single loggers and everything below them: `a.b` speaks for `a.b.c` too.
+    /// The levels of individual loggers. The level of `a.b` also applies to `a.b.c`.
     package var loggers: [String: String] = [:]
     package var format = "%(asctime)s %(levelname)s: %(message)s"
     package var dateFormat: String?
-    /// Lines are JSON objects with these fields; nil: text in `format`.
+    /// The fields of JSON log lines, or nil to write plain text in `format`.
     package var fields: LogFields?
-    /// Nil: standard error.
+    /// The directory of the log file, or nil to log to standard error.
     package var directory: FilePath?
     package var fileSize = 25_000_000
     package var fileCount = 4
@@ -31,29 +32,29 @@ package struct LogOptions: Sendable, Equatable {
     }
 }
 
-/// The process's log.
+/// The process-wide log.
 package enum LogSystem {
     private static let shared = SharedLog()
 
-    /// Makes every `Logger(label:)` of this process write here. Everything is logged until ``configure(_:)`` says
-    /// otherwise (CFG-054). Call once, first thing.
+    /// Installs this backend for every `Logger(label:)` in the process. All levels are logged until ``configure(_:)``
+    /// changes that (CFG-054). Call this once, before any logging.
     package static func bootstrap(_ options: LogOptions = LogOptions()) {
         configure(options)
         LoggingSystem.bootstrap { label in PatroniLogHandler(label: label, log: shared) }
         atexit { LogSystem.flush(within: .seconds(2)) }
     }
 
-    /// From now on; lines already queued keep their form.
+    /// Applies new options. Lines that are already queued keep their format.
     package static func configure(_ options: LogOptions) { shared.configure(options) }
 
     package static var backlog: LogBacklog { shared.writer.backlog }
 
-    /// Waits until the queue is written; called by itself when the process ends by `exit`.
+    /// Waits until the queued lines are written. This runs automatically when the process calls `exit`.
     package static func flush(within limit: Duration) { shared.writer.flush(by: SystemTime().now + limit) }
 
 }
 
-/// What all handlers share.
+/// The state that all log handlers share.
 final class SharedLog: Sendable {
     struct State {
         var root = Logger.Level.debug
@@ -88,7 +89,7 @@ final class SharedLog: Sendable {
         }
     }
 
-    /// The level of the logger itself or of the nearest one above it.
+    /// Returns the level of the logger or of its nearest configured ancestor.
     func level(of label: String) -> Logger.Level {
         state.withLock { state in
             if state.loggers.isEmpty { return state.root }
@@ -107,13 +108,13 @@ final class SharedLog: Sendable {
     }
 }
 
-/// One logger.
+/// The handler for one logger.
 struct PatroniLogHandler: LogHandler {
     let label: String
     let log: SharedLog
     var metadata: Logger.Metadata = [:]
     var metadataProvider: Logger.MetadataProvider?
-    /// Set by code that holds the logger; wins over the configuration.
+    /// A level set on the logger itself, which overrides the configuration.
     var ownLevel: Logger.Level?
 
     var logLevel: Logger.Level {

@@ -1,28 +1,27 @@
-// Lines on their way to standard error or a file: a bounded queue and a thread that may block
-// (HA-344, HA-346).
+// Writes log lines to standard error or a file through a bounded queue and a background thread (HA-344, HA-346).
 
 import Glibc
 import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// Where lines go.
+/// The destination of log lines.
 struct LogTarget: Sendable, Equatable {
-    /// Nil: standard error.
+    /// The directory of the log file, or nil for standard error.
     var directory: FilePath?
-    /// A new file begins before this many bytes are passed.
+    /// The size in bytes that the file is rotated before reaching.
     var fileSize = 25_000_000
-    /// How many old files are kept.
+    /// The number of rotated files to keep.
     var fileCount = 4
     var mode: Int?
 
     var path: FilePath? { directory.map { $0.appending("patroni.log") } }
 }
 
-/// Lines that have not been written yet, as the log's disk or reader is slow.
+/// The log lines that are delayed or dropped because the disk or the reader is slow.
 package struct LogBacklog: Sendable, Hashable {
     package var waiting = 0
-    /// Since the last line that could be written.
+    /// The number of lines dropped since the last successful write.
     package var lost = 0
 
     package init(waiting: Int = 0, lost: Int = 0) {
@@ -31,7 +30,7 @@ package struct LogBacklog: Sendable, Hashable {
     }
 }
 
-/// Takes lines from any thread without waiting for the disk or a reader of our standard error.
+/// Accepts lines from any thread without waiting for the disk or for the reader of standard error.
 final class LogWriter: Sendable {
     private struct State {
         var lines: [String] = []
@@ -39,12 +38,12 @@ final class LogWriter: Sendable {
         var isTargetNew = false
         var limit = 1000
         var lost = 0
-        /// A thread is writing the queue.
+        /// Whether a thread is writing the queued lines.
         var isWriting = false
     }
 
     private let state = Mutex(State())
-    /// Used by one thread at a time.
+    /// The output, which only one thread uses at a time.
     private let sink = Mutex(LogSink())
 
     func configure(target: LogTarget, limit: Int) {
@@ -59,7 +58,7 @@ final class LogWriter: Sendable {
 
     var backlog: LogBacklog { state.withLock { LogBacklog(waiting: $0.lines.count, lost: $0.lost) } }
 
-    /// Queues one line; counts it as lost when the queue is full (CFG-059).
+    /// Queues a line, or counts it as lost if the queue is full (CFG-059).
     func write(_ line: String) {
         let needsThread = state.withLock { state -> Bool in
             if state.lines.count >= state.limit { state.lost += 1 } else { state.lines.append(line) }
@@ -69,7 +68,7 @@ final class LogWriter: Sendable {
         if needsThread { BlockingThreads.shared.run { self.drain() } }
     }
 
-    /// Waits until everything queued so far is written, but not past the deadline.
+    /// Waits until all queued lines are written or the deadline passes.
     func flush(by deadline: Moment) {
         while SystemTime().now < deadline {
             if state.withLock({ !$0.isWriting }) { return }
@@ -98,7 +97,7 @@ final class LogWriter: Sendable {
     }
 }
 
-/// The open file.
+/// The open log file or standard error.
 private final class LogSink {
     private var target = LogTarget()
     private var descriptor = STDERR_FILENO
@@ -138,14 +137,14 @@ private final class LogSink {
         put(text)
     }
 
-    /// `patroni.log` becomes `patroni.log.1`, and so on; the oldest goes.
+    /// Renames `patroni.log` to `patroni.log.1`, and so on. The oldest file is removed.
     private func rotate() {
         guard let path = target.path else { return }
         close()
         if target.fileCount == 0 {
             unlink(path.string)
         } else {
-            // The work depends on the files that exist, not on the configured number.
+            // Only existing files are renamed, so a large configured count costs nothing.
             var free = 1
             while free < target.fileCount, access("\(path).\(free)", F_OK) == 0 { free += 1 }
             for number in stride(from: free - 1, to: 0, by: -1) {
@@ -156,7 +155,7 @@ private final class LogSink {
         reopen()
     }
 
-    /// One write a line, so that lines of several processes don't mix.
+    /// Writes a line with a single system call, so that lines from several processes do not interleave.
     private func put(_ text: String) {
         var bytes = Array(text.utf8)[...]
         while !bytes.isEmpty {
@@ -164,7 +163,7 @@ private final class LogSink {
             if count < 0 {
                 if errno == EINTR { continue }
                 if errno == EAGAIN {
-                    // Another process has made the standard error that it shares with this one non-blocking.
+                    // Another process that shares standard error has made it non-blocking.
                     var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                     poll(&entry, 1, 1000)
                     continue

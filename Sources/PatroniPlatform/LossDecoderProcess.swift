@@ -1,4 +1,4 @@
-// The child process that decodes kept WAL, so that row contents cannot crash the agent or use its memory.
+// The child process that decodes preserved WAL, so that row contents cannot crash the agent or exhaust its memory.
 
 import Glibc
 import PatroniClusterModel
@@ -7,7 +7,7 @@ import SystemPackage
 
 /// Runs this executable again. The child writes ``LossEvent`` lines to a pipe and is killed when this object is released.
 package final class LossDecoderProcess: Sendable {
-    /// The first argument of the child. The second one is the directory with the kept WAL.
+    /// The first argument of the child. The second is the directory with the preserved WAL.
     package static let argument = "--decode-lost-wal"
     private static let concurrencyLimit = 4
     private static let running = Atomic(0)
@@ -15,7 +15,7 @@ package final class LossDecoderProcess: Sendable {
     private let process: ProcessHandle
     private let output: Pipe.End
 
-    /// The output of a decoder. It is read only on demand, so a slow reader makes the decoder wait.
+    /// Starts a decoder and returns its output. The output is read on demand, so a slow reader blocks the decoder.
     package static func stream(_ tail: LostTail) -> AsyncStream<[UInt8]> {
         do throws(Failure) {
             guard let folder = tail.folder else { throw Failure(reason: "the WAL was not kept") }
@@ -38,7 +38,7 @@ package final class LossDecoderProcess: Sendable {
         guard let pipe = Pipe() else { throw Failure(reason: "could not start the decoder: \(Errno.last)") }
         let environment = getenv("LD_LIBRARY_PATH").map { ["LD_LIBRARY_PATH": String(cString: $0)] } ?? [:]
         do throws(SpawnError) {
-            // This path still leads to the running version after the package was upgraded.
+            // /proc/self/exe refers to the running version even after the package has been upgraded.
             process = try DetachedProcess.start(
                 "/proc/self/exe", [Self.argument, folder.string], environment: environment,
                 output: pipe.writing.descriptor)
@@ -55,7 +55,7 @@ package final class LossDecoderProcess: Sendable {
 
     private func kill() { _ = try? process.send(SIGKILL) }
 
-    /// Blocks. Returns nil at the end of the output.
+    /// Reads the next chunk of output, or returns nil at EOF. This call blocks.
     private func read() -> [UInt8]? {
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
         while true {

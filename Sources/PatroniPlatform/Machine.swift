@@ -1,16 +1,16 @@
-// The machine and the user: home, host name, environment, free ports.
+// Information about the host and the user: home directory, host name, environment and free ports.
 
 import CPlatform
 import Glibc
 import SystemPackage
 
-/// The user this process runs as.
+/// An entry of the system's user database.
 package struct SystemUser: Sendable, Hashable {
     package var id: UInt32
     package var name: String
     package var home: FilePath
 
-    /// The effective user; nil when the user database has no such id.
+    /// The effective user, or nil if the user database has no entry for it.
     package static var current: SystemUser? { lookUp { getpwuid_r(geteuid(), $0, $1, $2, $3) } }
 
     package static func named(_ name: String) -> SystemUser? { lookUp { getpwnam_r(name, $0, $1, $2, $3) } }
@@ -22,7 +22,7 @@ package struct SystemUser: Sendable, Hashable {
     ) -> SystemUser? {
         var entry = passwd()
         var result: UnsafeMutablePointer<passwd>?
-        // The entry's strings stand in this buffer.
+        // The entry's strings are stored in this buffer.
         let size = 16384
         let buffer = UnsafeMutablePointer<CChar>.allocate(capacity: size)
         defer { buffer.deallocate() }
@@ -32,7 +32,7 @@ package struct SystemUser: Sendable, Hashable {
     }
 }
 
-/// This machine and this process.
+/// Information about this host and this process.
 package enum Machine {
     package static var hostName: String {
         var buffer = [CChar](repeating: 0, count: 256)
@@ -44,17 +44,18 @@ package enum Machine {
     package static var parentProcessID: Int32 { getppid() }
     package static var threadID: Int32 { cplatform_gettid() }
 
-    /// `~` as the shell means it: HOME, else the user database.
+    /// The home directory from `HOME`, or otherwise from the user database.
     package static var home: FilePath {
         EnvironmentVariables.value("HOME").map { FilePath($0) } ?? SystemUser.current?.home ?? "/"
     }
 
     package static var workingDirectory: FilePath { FileReading.link("/proc/self/cwd") ?? "/" }
 
-    /// The descriptor's terminal, if it is one.
+    /// Returns whether the descriptor refers to a terminal.
     package static func isTerminal(_ descriptor: Int32) -> Bool { isatty(descriptor) == 1 }
 
-    /// Finds a program as the shell does: a path with a slash is taken as it is, a name is looked for in PATH.
+    /// Finds an executable as the shell does. A name with a slash is used as a path, and any other name is searched for
+    /// in PATH.
     package static func findProgram(_ name: String, searchPath: String? = nil) -> FilePath? {
         if name.contains("/") { return access(name, X_OK) == 0 ? FilePath(name) : nil }
         let path = searchPath ?? EnvironmentVariables.value("PATH") ?? "/usr/local/bin:/usr/bin:/bin"
@@ -65,10 +66,11 @@ package enum Machine {
         return nil
     }
 
-    /// True when a TCP port can be bound just now: of this IPv4 address, of 127.0.0.1 for every other host.
+    /// Returns whether a TCP port can currently be bound on `host`. If `host` is not a specific IPv4 address, 127.0.0.1
+    /// is tested.
     package static func isPortFree(_ port: UInt16, at host: String = "127.0.0.1") -> Bool { bind(port, host) != nil }
 
-    /// A TCP port on 127.0.0.1 that is free just now.
+    /// Returns a TCP port that is currently free on 127.0.0.1.
     package static func freePort() -> UInt16? { bind(0) }
 
     private static func bind(_ port: UInt16, _ host: String = "127.0.0.1") -> UInt16? {
@@ -93,9 +95,9 @@ package enum Machine {
     }
 }
 
-/// The environment.
+/// The process's environment variables.
 package enum EnvironmentVariables {
-    /// A copy of all of them, as they are now.
+    /// A snapshot of all environment variables.
     package static var current: [String: String] {
         var variables: [String: String] = [:]
         guard var next = cplatform_environment() else { return variables }

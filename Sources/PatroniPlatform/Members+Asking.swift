@@ -1,9 +1,9 @@
-// Asks several members at once, so that a silent one delays no other.
+// Queries several members concurrently, so that an unresponsive member does not delay the others.
 
 import PatroniClusterModel
 
 extension [Member] {
-    /// Returns when all have answered; `ask` sets the deadline.
+    /// Runs the query for every member and returns all results. The closure must enforce its own deadline.
     package func askAll<Answer: Sendable>(_ ask: @escaping @Sendable (Member) async -> Answer) async -> [MemberName:
         Answer]
     {

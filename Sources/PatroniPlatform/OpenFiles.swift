@@ -1,13 +1,13 @@
-// How many files and sockets this process may have open.
+// The limit on open file descriptors for this process.
 
 import Glibc
 
 package enum OpenFiles {
-    /// What programs get by default is far below what they may ask for; much more than this is of no use, and a child
-    /// that closes all that it may have inherited would take long.
+    /// The soft limit to request. The default is far below the hard limit. A much higher value has no benefit, and
+    /// would slow down a child that closes all inherited descriptors.
     private static let enough: rlim_t = 32_768
 
-    /// Asks the system, once, for as many as are allowed and useful, and says how many that are.
+    /// The effective limit. The first access raises the soft limit as far as is allowed and useful.
     package static let limit: Int = {
         var limit = rlimit()
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 1024 }

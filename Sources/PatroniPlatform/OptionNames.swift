@@ -4,7 +4,7 @@ import PatroniSupport
 
 /// The options of a program and its subcommands that take a value.
 package struct OptionNames: Sendable {
-    /// With their leading dashes.
+    /// The option names, including their leading dashes.
     package let withValue: Set<String>
 
     /// `helpDump` is the result of ArgumentParser's `_dumpHelp()`.

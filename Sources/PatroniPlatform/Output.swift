@@ -1,9 +1,9 @@
-// Text for people that is no log line: written whole, however the descriptor takes it.
+// Writes user-facing text that is not a log line, handling partial writes.
 
 import Glibc
 
 package enum Output {
-    /// Writes all of it, or as much as the other side takes before it goes away.
+    /// Writes the whole text, or as much as the reader accepts before it closes the descriptor.
     package static func write(_ text: String, to descriptor: Int32) {
         var bytes = Array(text.utf8)[...]
         while !bytes.isEmpty {
@@ -14,7 +14,7 @@ package enum Output {
         }
     }
 
-    /// One line to standard error.
+    /// Writes one line to standard error.
     package static func complain(_ line: String) { write(line + "\n", to: STDERR_FILENO) }
 }
 

@@ -1,17 +1,18 @@
-// What a long task may still do: asked right before every step that can't be taken back.
+// The cancellation and lease state of a long-running job, which is checked immediately before every irreversible step.
 
 import Glibc
 import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// A disk, a script or the whole machine may have stood still since a task began; meanwhile the task was called off, or
-/// another member leads. So the code that starts, stops, promotes or writes asks right before it does.
+/// A disk, a script or the whole host might have stalled since the job began. In that time the job might have been
+/// cancelled, or another member might have become the leader. Code that starts, stops, promotes or writes therefore
+/// checks the token immediately beforehand.
 ///
-/// A permission belongs to the running task, as its cancellation does. Unlike that it can also be asked on other threads,
-/// where the step is taken, and knows until when there may be a primary.
+/// The token is task-local. Unlike task cancellation, it can also be checked on other threads, and it includes the time
+/// until which a primary may run.
 package final class Permission: Sendable {
-    /// A task without a permission of its own can't be called off, and may do everything.
+    /// The current task's token. The default token imposes no restrictions.
     @TaskLocal package static var current = Permission()
 
     private struct State {
@@ -23,30 +24,32 @@ package final class Permission: Sendable {
 
     package init() {}
 
-    /// A permission that was called off stays so.
+    /// Cancels the job. Cancellation is permanent.
     package func callOff() { state.withLock { $0.isCalledOff = true } }
 
-    /// Until when a primary may run here; nil: without a limit.
+    /// Sets the time until which a primary may run on this node. Nil removes the limit.
     package func limitPrimary(until end: Moment?) { state.withLock { $0.primaryEnds = end } }
 
     package var isCalledOff: Bool { state.withLock { $0.isCalledOff } }
 
-    /// A primary may run only as long as a lease allows.
+    /// Whether a lease limits how long a primary may run.
     package var isPrimaryLimited: Bool { state.withLock { $0.primaryEnds != nil } }
 
-    /// The lease under which a primary may run is over.
+    /// Returns whether the lease that allows a primary to run has expired.
     package func isPrimaryOver(at now: Moment) -> Bool {
         state.withLock { state in state.primaryEnds.map { $0 <= now } ?? false }
     }
 
-    /// Why nothing may be done any more, or nothing that makes a primary; nil: go on.
+    /// Returns the reason why the job must not continue, or nil if it may. If `asPrimary` is true, an expired lease is
+    /// also a reason.
     package func refusal(at now: Moment, asPrimary: Bool = false) -> String? {
         if isCalledOff { return "called off" }
         return asPrimary && isPrimaryOver(at: now) ? "the leader key was lost" : nil
     }
 }
 
-/// As ``offPool(_:)``, for changes: a queue or a dead disk may hold them up until the task has been called off.
+/// Like ``offPool(_:)``, but throws instead of running `body` if the job was cancelled while the call was queued, for
+/// example behind a failed disk.
 package func changeOffPool<Value: Sendable>(
     _ path: FilePath, _ body: @escaping @Sendable () throws(FileError) -> Value
 ) async throws(FileError) -> Value {

@@ -1,10 +1,10 @@
-// A pipe that programs we start don't inherit by accident.
+// A close-on-exec pipe, so that subprocesses do not inherit it by accident.
 
 import CPlatform
 import Glibc
 import Synchronization
 
-/// Two ends, each closed once.
+/// A pipe whose ends are each closed at most once.
 package struct Pipe: Sendable {
     package final class End: Sendable {
         private let value: Mutex<Int32>
@@ -24,7 +24,7 @@ package struct Pipe: Sendable {
     package let reading: End
     package let writing: End
 
-    /// Nil when there are no descriptors left; errno says so.
+    /// Returns nil and sets errno if no file descriptors are available.
     package init?() {
         var ends: [Int32] = [-1, -1]
         guard cplatform_pipe(&ends) == 0 else { return nil }

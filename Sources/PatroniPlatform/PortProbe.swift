@@ -1,17 +1,18 @@
-// Does a server listen on a TCP port, here or elsewhere? Blocking: call it off the cooperative pool.
+// Tests whether a local or remote TCP port accepts connections. The test blocks and must run off the cooperative pool.
 
 import Glibc
 
 package enum PortProbe {
     package enum Answer: Sendable, Hashable {
         case accepted
-        /// Refused, or nothing within the time given.
+        /// The connection was refused or timed out.
         case silent
-        /// The host's name means nothing here; the resolver's words.
+        /// The host name could not be resolved. The value is the resolver's error message.
         case unknownHost(String)
     }
 
-    /// Connects and hangs up. `*` is every address of this machine. `patience` counts for each address of the host.
+    /// Connects and disconnects immediately. `*` means every local address. The timeout applies to each address of the
+    /// host.
     package static func ask(_ host: String, _ port: Int, patience: Duration) -> Answer {
         var hints = addrinfo()
         hints.ai_family = AF_UNSPEC

@@ -1,14 +1,15 @@
-// A running process, ours or not: noticing its end at once, and signalling it without ever hitting another.
+// A handle for any running process. It detects the exit immediately and never signals a process that has reused the
+// PID.
 
 import CPlatform
 import Glibc
 import PatroniSupport
 import Synchronization
 
-/// Holds on to one process by its pidfd. The end is noticed at exit, not when the zombie is reaped.
+/// Refers to a process by its pidfd. The exit is detected when it happens, not when the zombie is reaped.
 package final class ProcessHandle: Sendable {
     package let pid: Int32
-    /// Tells this process from a later one with the same pid.
+    /// The start time, which distinguishes this process from a later one with the same PID.
     package let startTicks: UInt64?
     private let descriptor: Descriptor?
     private let isOurChild: Bool
@@ -19,18 +20,18 @@ package final class ProcessHandle: Sendable {
         var exitStatus: Int32?
         var nextWaiter = 0
         var waiters: [Int: CheckedContinuation<Void, Never>] = [:]
-        /// The number under which ``DescriptorWatch`` watches for its end.
+        /// The ID of the registration with ``DescriptorMonitor``.
         var watch: UInt64?
     }
 
-    /// Nil when there is no such process, or only its zombie.
+    /// Returns nil if the process does not exist or is a zombie.
     ///
-    /// `isOurChild`: this program started it and reaps it when it ends; no other process's exit status is ever taken.
+    /// If `isOurChild` is true, this process started it and reaps it when it exits. No other process is ever reaped.
     package init?(pid: Int32, isOurChild: Bool = false) {
         guard pid > 0 else { return nil }
         let fd = cplatform_pidfd_open(pid)
         if fd < 0, errno == ESRCH || errno == EINVAL { return nil }
-        // Kernels before 5.3 and some containers have no pidfd: then /proc is asked from time to time.
+        // Kernels before 5.3 and some containers do not support pidfd, in which case /proc is polled.
         descriptor = fd < 0 ? nil : Descriptor(fd)
         self.pid = pid
         self.isOurChild = isOurChild
@@ -39,7 +40,7 @@ package final class ProcessHandle: Sendable {
         if !isOurChild, entry?.isAlive != true { return nil }
     }
 
-    /// A process that was started a moment ago and that another process reaps. It might have exited already.
+    /// Creates a handle for a newly started process that another process reaps. It might have exited already.
     init(orphan pid: Int32) {
         let fd = cplatform_pidfd_open(pid)
         let isReaped = fd < 0 && errno == ESRCH
@@ -54,7 +55,7 @@ package final class ProcessHandle: Sendable {
         if let watch = state.withLock({ $0.watch }) { DescriptorWatch.shared.forget(watch) }
     }
 
-    /// True from the moment of exit, even while the process is still a zombie.
+    /// Whether the process has exited, even if it is still a zombie.
     package var hasExited: Bool {
         if state.withLock({ $0.hasExited }) { return true }
         guard isGone else { return false }
@@ -62,7 +63,7 @@ package final class ProcessHandle: Sendable {
         return true
     }
 
-    /// As waitpid(2) gives it; only known of our own children, once they have exited.
+    /// The wait status from waitpid(2). It is available only for child processes that have exited.
     package var exitStatus: Int32? { hasExited ? state.withLock { $0.exitStatus } : nil }
 
     private var isGone: Bool {
@@ -96,7 +97,7 @@ package final class ProcessHandle: Sendable {
         }
     }
 
-    /// Waits for the exit until the deadline; true when the process is gone.
+    /// Waits for the exit until the deadline. Returns whether the process has exited.
     package func waitForExit(by deadline: Moment, time: any TimeSource = SystemTime()) async -> Bool {
         if hasExited { return true }
         await withTaskGroup(of: Void.self) { group in
@@ -108,7 +109,7 @@ package final class ProcessHandle: Sendable {
         return hasExited
     }
 
-    /// Sends a signal; false when the process is gone already.
+    /// Sends a signal. Returns false if the process has already exited.
     package func send(_ signal: Int32) throws(Errno) -> Bool {
         if hasExited { return false }
         let result = descriptor.map { cplatform_pidfd_send_signal($0.fd, signal) } ?? kill(pid, signal)
@@ -146,7 +147,7 @@ package final class ProcessHandle: Sendable {
     }
 }
 
-/// A file descriptor that is closed when its last user lets go of it.
+/// A file descriptor that is closed when its last reference is released.
 final class Descriptor: Sendable {
     let fd: Int32
     init(_ fd: Int32) { self.fd = fd }

@@ -1,32 +1,32 @@
-// What /proc says about processes.
+// Reads process information from /proc.
 
 import Glibc
 import PatroniSupport
 import SystemPackage
 
-/// One process as `/proc/PID/stat` shows it.
+/// A process as described by `/proc/PID/stat`.
 package struct ProcessEntry: Sendable, Hashable {
     package var pid: Int32
-    /// The command's name, cut to 15 bytes by the kernel.
+    /// The command name, which the kernel truncates to 15 bytes.
     package var name: String
-    /// R, S, D, T, Z …
+    /// The state code, such as R, S, D, T or Z.
     package var state: Character
     package var parent: Int32
     package var session: Int32
-    /// In clock ticks since boot; together with the pid unique until the next boot.
+    /// The start time in clock ticks since boot. Together with the PID, it is unique until the next boot.
     package var startTicks: UInt64
     /// The CPU time used so far, in user and kernel mode.
     package var cpuTime: Duration
 
-    /// A zombie does nothing any more, it only waits to be reaped: that is dead.
+    /// Whether the process is neither a zombie nor dead.
     package var isAlive: Bool { state != "Z" && state != "X" && state != "x" }
-    /// Stopped by a signal: it does nothing until it gets SIGCONT.
+    /// Whether the process is suspended by a signal until it receives SIGCONT.
     package var isFrozen: Bool { state == "T" }
 }
 
-/// The processes of this machine.
+/// The processes on this host.
 package enum ProcessTable {
-    /// Nil when there is no such process.
+    /// Returns nil if the process does not exist.
     package static func entry(_ pid: Int32) -> ProcessEntry? {
         guard pid > 0, let bytes = try? FileReading.bytes(FilePath("/proc/\(pid)/stat"), limit: 4096) else {
             return nil
@@ -34,7 +34,7 @@ package enum ProcessTable {
         return parse(bytes)
     }
 
-    /// Everything that lives; zombies are left out.
+    /// Returns all processes except zombies.
     package static func all() -> [ProcessEntry] {
         guard let names = try? FileReading.names(in: "/proc") else { return [] }
         return names.compactMap { Int32($0) }.compactMap(entry).filter(\.isAlive)
@@ -44,7 +44,7 @@ package enum ProcessTable {
 
     package static func session(_ session: Int32) -> [ProcessEntry] { all().filter { $0.session == session } }
 
-    /// Children, their children and so on.
+    /// Returns the children of a process recursively.
     package static func descendants(of pid: Int32) -> [ProcessEntry] {
         let everything = all()
         var found: [ProcessEntry] = []
@@ -57,24 +57,24 @@ package enum ProcessTable {
         return found
     }
 
-    /// The working directory; nil when the process is gone or belongs to another user.
+    /// Returns the working directory, or nil if the process has exited or belongs to another user.
     package static func workingDirectory(of pid: Int32) -> FilePath? { FileReading.link(FilePath("/proc/\(pid)/cwd")) }
 
-    /// The program's file; nil when the process is gone or belongs to another user.
+    /// Returns the path of the executable, or nil if the process has exited or belongs to another user.
     package static func executable(of pid: Int32) -> FilePath? {
         guard let path = FileReading.linkText(FilePath("/proc/\(pid)/exe")) else { return nil }
-        // After an upgrade of the package the running program's file is gone.
+        // The kernel appends this suffix if the executable was replaced, for example by a package upgrade.
         let mark = " (deleted)"
         return FilePath(path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path)
     }
 
-    /// The command line; PostgreSQL's backends write their title into the first argument.
+    /// Returns the command line. PostgreSQL backends write their title into the first argument.
     package static func commandLine(of pid: Int32) -> [String] {
         guard let bytes = try? FileReading.bytes(FilePath("/proc/\(pid)/cmdline"), limit: 65536) else { return [] }
         return bytes.split(separator: 0, omittingEmptySubsequences: true).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// When the process was started, by the calendar.
+    /// Returns the wall-clock time at which the process started.
     package static func startTime(of entry: ProcessEntry) -> WallTime? {
         guard let boot = bootTime else { return nil }
         let ticks = UInt64(max(1, sysconf(Int32(_SC_CLK_TCK))))
@@ -83,7 +83,7 @@ package enum ProcessTable {
                 + Int64(clamping: entry.startTicks % ticks * 1_000_000 / ticks))
     }
 
-    /// The machine's start in seconds since 1970, as the kernel reckons it now.
+    /// The boot time in seconds since 1970, as the kernel currently computes it.
     private static var bootTime: Int64? {
         guard let bytes = try? FileReading.bytes("/proc/stat", limit: 1 << 20) else { return nil }
         for line in bytes.split(separator: 10) where line.starts(with: Array("btime ".utf8)) {
@@ -92,9 +92,10 @@ package enum ProcessTable {
         return nil
     }
 
-    /// The name may contain spaces and brackets, so the fields are counted from its last bracket.
+    /// Parses `/proc/PID/stat`. The name can contain spaces and parentheses, so the fields are counted from the last
+    /// closing parenthesis.
     ///
-    /// Bytes, not characters: where the kernel has no pidfd, every wait for a process's end looks here twenty times a second.
+    /// It works on bytes for speed, because without pidfd every wait for an exit calls this twenty times a second.
     static func parse(_ stat: [UInt8]) -> ProcessEntry? {
         func number<Number: FixedWidthInteger>(_ field: ArraySlice<UInt8>) -> Number? {
             Number(String(decoding: field, as: UTF8.self))

@@ -1,8 +1,8 @@
-// What goes into a program and what comes out of it, on one thread that waits for all of it.
+// Transfers the standard input, output and error of a subprocess on a single polling thread.
 
 import Glibc
 
-/// The pipes of one run. Everything is read, and the beginning is kept.
+/// The pipes of one subprocess. All output is read, but only its beginning is stored.
 final class ProgramPipes: Sendable {
     private let input: (ours: Pipe.End, theirs: Pipe.End, text: [UInt8])?
     private let output: Pipe?
@@ -11,7 +11,7 @@ final class ProgramPipes: Sendable {
     private let isRelayed: Bool
     private let stop: WakeUp
 
-    /// Nil when there are no descriptors left; errno says so.
+    /// Returns nil and sets errno if no file descriptors are available.
     init?(input: String?, output: ProgramOutput) {
         guard let stop = WakeUp() else { return nil }
         self.stop = stop
@@ -36,25 +36,26 @@ final class ProgramPipes: Sendable {
     var theirOutput: Int32? { output?.writing.descriptor }
     var theirErrors: Int32? { errors?.writing.descriptor }
 
-    /// The program has its own copies of these ends by now; as long as this process holds them, the streams have no end.
+    /// Closes this process's copies of the child's pipe ends. The streams cannot reach EOF while they are open.
     func closeTheirs() {
         input?.theirs.close()
         output?.writing.close()
         errors?.writing.close()
     }
 
-    /// Ends the exchange: the rest is not needed any more.
+    /// Stops the transfer and discards the remaining output.
     func giveUp() { stop.signal() }
 
-    /// Returns when the program and all processes that have its output have closed it.
+    /// Transfers data until the subprocess and all processes that inherited its output have closed it.
     func exchange() async -> (output: String, errors: String) {
         let texts = await offPool { self.exchangeNow(input: self.input?.ours, until: self.stop.descriptor) }
-        // Processes that a script has left running would get SIGPIPE if the pipes were closed.
+        // The pipes are drained in the background, because processes that a script left running would otherwise get
+        // SIGPIPE.
         if isRelayed { Task { await offPool { _ = self.exchangeNow(input: nil, until: -1) } } }
         return texts
     }
 
-    /// Returns early when the descriptor `stop` becomes readable.
+    /// Runs the transfer loop. Returns early if the descriptor `stop` becomes readable.
     private func exchangeNow(input inputEnd: Pipe.End?, until stop: Int32) -> (output: String, errors: String) {
         var kept: [[UInt8]] = [[], []]
         var rest = input?.text[...] ?? []
@@ -85,7 +86,7 @@ final class ProgramPipes: Sendable {
         return (String(decoding: kept[0], as: UTF8.self), String(decoding: kept[1], as: UTF8.self))
     }
 
-    /// Nil at the end.
+    /// Reads the available bytes. Returns nil at EOF.
     private func read(from descriptor: Int32, _ buffer: inout [UInt8]) -> ArraySlice<UInt8>? {
         let count = Glibc.read(descriptor, &buffer, buffer.count)
         if count < 0 { return errno == EINTR || errno == EAGAIN ? [] : nil }
@@ -105,7 +106,8 @@ final class ProgramPipes: Sendable {
         }
     }
 
-    /// False when the program doesn't want any more. A small piece at a time, which a pipe that is ready takes at once.
+    /// Writes up to `PIPE_BUF` bytes, which a writable pipe accepts without blocking. Returns false if the reader has
+    /// closed the pipe.
     private func write(_ rest: inout ArraySlice<UInt8>, to descriptor: Int32) -> Bool {
         let piece = rest.prefix(Int(PIPE_BUF))
         let count = piece.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }

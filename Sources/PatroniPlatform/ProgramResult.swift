@@ -2,7 +2,7 @@
 
 import PatroniSupport
 
-/// How a program ended, and what it wrote.
+/// The exit status and output of a subprocess.
 package struct ProgramResult: Sendable, Hashable {
     package enum Ending: Sendable, Hashable, CustomStringConvertible {
         case exited(Int32)
@@ -17,7 +17,7 @@ package struct ProgramResult: Sendable, Hashable {
     }
 
     package var ending: Ending
-    /// Empty unless captured; of long output the beginning is kept.
+    /// The standard output, which is empty unless it was captured. Long output is truncated at the end.
     package var output: String
     package var errorOutput: String
 
@@ -27,24 +27,25 @@ package struct ProgramResult: Sendable, Hashable {
 
     package var isSuccess: Bool { ending == .exited(0) }
 
-    /// The line that says what was wrong, for a message in one line: the last one marked as an error, else the last.
+    /// A one-line error message: the last line of standard error that is marked as an error, or otherwise its last
+    /// line.
     package var complaint: String {
         let lines = errorOutput.split(whereSeparator: \.isNewline).map {
             Redaction.text(String($0.drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)))
         }
         let marked = lines.last { line in ["error:", "fatal:", "FATAL:", "PANIC:"].contains { line.contains($0) } }
-        // A hint ("Try … --help") doesn't say what was wrong.
+        // Hint lines such as "Try … --help" do not describe the error.
         return marked ?? lines.last { !$0.isEmpty && !$0.contains("hint: ") } ?? ending.description
     }
 }
 
-/// A program that gave no result.
+/// The reason why a subprocess produced no result.
 package enum ProgramError: Error, Sendable, Hashable, CustomStringConvertible {
     /// It could not be started.
     case notStarted(executable: String, reason: String)
-    /// It was still running at the deadline and has been ended with everything it had started.
+    /// The process was still running at the deadline and was terminated with its descendants.
     case timedOut(executable: String)
-    /// The task was cancelled; the program has been ended with everything it had started.
+    /// The task was cancelled, and the process was terminated with its descendants.
     case cancelled(executable: String)
 
     package var description: String {
@@ -56,13 +57,13 @@ package enum ProgramError: Error, Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// Where a program's output goes.
+/// The destination of a subprocess's output.
 package enum ProgramOutput: Sendable, Hashable {
-    /// Into the result, up to so many bytes of each stream; the rest is read and dropped.
+    /// The result contains up to `limit` bytes of each stream. The rest is read and discarded.
     case captured(limit: Int)
-    /// To the agent's own standard output and error, as Patroni does with long-running tools and callbacks.
+    /// The process writes to the agent's standard output and error, as long-running tools and callbacks do in Patroni.
     case inherited
-    /// Captured, and also copied to the agent's standard output and error while the program runs.
+    /// The output is captured and also copied to the agent's standard output and error while the process runs.
     case relayed(limit: Int)
 
     package static let captured = ProgramOutput.captured(limit: 256 * 1024)

@@ -1,14 +1,14 @@
-// One run of a program, in a session of its own so that nothing of it can be left behind.
+// Runs one subprocess in its own session, so that all of its descendants can be terminated.
 
 import Glibc
 import PatroniSupport
 import SystemPackage
 
 package struct ProgramRun: Sendable {
-    /// How long SIGTERM may take before SIGKILL (HA-164).
+    /// The time between SIGTERM and SIGKILL (HA-164).
     static let grace = Duration.seconds(10)
 
-    /// Exit code 255: an ending that can't be found out counts as a failure.
+    /// The wait status for exit code 255. An unknown exit status is treated as a failure.
     private static let unknownEnding: Int32 = 0xff00
 
     let words: [String]
@@ -28,7 +28,8 @@ package struct ProgramRun: Sendable {
     /// Runs the program until it exits, the deadline passes or the task is cancelled. In the last two cases the program and its
     /// descendants receive SIGTERM, and SIGKILL 10 seconds later (HA-164).
     package func result(by deadline: Moment) async throws(ProgramError) -> ProgramResult {
-        // A cancelled task starts nothing: begun and ended at once, pg_rewind would leave half a database.
+        // A cancelled task starts no process, because pg_rewind would corrupt the data directory if it were terminated
+        // right after starting.
         if Task.isCancelled { throw .cancelled(executable: executable) }
         guard let pipes = ProgramPipes(input: input, output: output) else {
             throw .notStarted(executable: executable, reason: "\(Errno.last)")
@@ -38,16 +39,17 @@ package struct ProgramRun: Sendable {
         let reading = Task { await pipes.exchange() }
         if await process.waitForExit(by: deadline), !Task.isCancelled {
             let ending = ProgramResult.Ending(waitStatus: process.exitStatus ?? Self.unknownEnding)
-            // A program that was killed could not end its helpers: pg_basebackup's would go on writing WAL files.
+            // A process that was killed could not terminate its children. For example, the child of pg_basebackup would
+            // keep writing WAL files.
             if case .signalled = ending { await end(process.pid) }
-            // Processes that the program has left running on purpose may keep the pipes open for ever.
+            // Processes that were deliberately left running can keep the pipes open indefinitely.
             let patience = min(deadline, SystemTime().now + .seconds(5))
             if await abandoning(by: patience, { await reading.value }) == nil { pipes.giveUp() }
             let texts = await reading.value
             return ProgramResult(ending: ending, output: texts.output, errorOutput: texts.errors)
         }
         let isCancelled = Task.isCancelled
-        // A task of its own: the caller's cancellation must not end the clean-up, too.
+        // A separate task keeps the caller's cancellation from interrupting the cleanup.
         await Task { await terminate(process) }.value
         pipes.giveUp()
         throw isCancelled ? .cancelled(executable: executable) : .timedOut(executable: executable)
@@ -67,7 +69,7 @@ package struct ProgramRun: Sendable {
         } catch { throw .notStarted(executable: executable, reason: "\(error.cause)") }
     }
 
-    /// Ends the program with SIGTERM, then with SIGKILL, together with all that it has started.
+    /// Terminates the process and its descendants with SIGTERM and then SIGKILL.
     private func terminate(_ process: ProcessHandle) async {
         if !process.hasExited {
             kill(-process.pid, SIGTERM)
@@ -76,7 +78,8 @@ package struct ProgramRun: Sendable {
         await end(process.pid)
     }
 
-    /// Returns when the whole session is gone, so that the caller may remove or rewrite what it worked on.
+    /// Kills all processes of the session and waits for them, so that the caller can safely remove or rewrite their
+    /// files.
     private func end(_ session: Int32) async {
         let members = await offPool { () -> [ProcessHandle] in
             ProcessTable.session(session).compactMap { ProcessHandle(pid: $0.pid) }
@@ -88,7 +91,7 @@ package struct ProgramRun: Sendable {
 }
 
 extension ProgramResult.Ending {
-    /// As waitpid(2) gives it.
+    /// Decodes a wait status from waitpid(2).
     package init(waitStatus: Int32) {
         let signal = waitStatus & 0x7f
         self = signal == 0 ? .exited(waitStatus >> 8 & 0xff) : .signalled(signal)
@@ -96,6 +99,6 @@ extension ProgramResult.Ending {
 }
 
 extension Moment {
-    /// A deadline that never comes: for work that only a cancellation ends.
+    /// A deadline that never expires, for work that only cancellation can stop.
     package static let distantFuture = Moment(nanoseconds: .max / 2)
 }

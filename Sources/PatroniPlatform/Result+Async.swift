@@ -1,4 +1,5 @@
-// The outcome of asynchronous work as a value: `defer` can't wait, so what must follow in any case stands before `get()`.
+// Captures the outcome of asynchronous work. `defer` cannot await, so asynchronous cleanup goes between this call and
+// `get()`.
 
 extension Result {
     package static func of(_ work: () async throws(Failure) -> Success) async -> Self {

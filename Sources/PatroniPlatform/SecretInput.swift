@@ -1,12 +1,12 @@
-// Passwords typed at a terminal.
+// Reads passwords from a terminal.
 
 import Glibc
 
 package enum SecretInput {
-    /// Standard input is a terminal, so its user can be asked.
+    /// Whether standard input is a terminal, so that the user can be prompted.
     package static var isPossible: Bool { Machine.isTerminal(STDIN_FILENO) }
 
-    /// The next line of standard input, not shown while it is typed; nil when there is no more. Blocking.
+    /// Reads a line from standard input without echo. Returns nil at EOF. This call blocks.
     package static func readLine() -> String? {
         var before = termios()
         guard tcgetattr(STDIN_FILENO, &before) == 0 else { return Swift.readLine() }

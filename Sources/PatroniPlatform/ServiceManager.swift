@@ -1,4 +1,4 @@
-// Tells the service manager how the agent is, as sd_notify(3) describes it: each message is one datagram.
+// Reports the agent's state to the service manager with the sd_notify(3) protocol, one datagram per message.
 
 import Glibc
 import Synchronization
@@ -6,23 +6,24 @@ import Synchronization
 /// systemd, or another service manager that sets `NOTIFY_SOCKET` (CFG-515).
 package final class ServiceManager: Sendable {
     private let path: [UInt8]
-    /// The service manager ends this process when it hears nothing for so long; nil when it doesn't watch.
+    /// The time without a message after which the service manager kills this process, or nil if its watchdog is
+    /// disabled.
     package let watchdog: Duration?
-    /// Messages that did not get through because the service manager was not reading.
+    /// The messages that are queued because the service manager was not reading.
     private let unsent = Mutex<[String]>([])
 
-    /// Nil when no service manager has named a socket.
+    /// Returns nil if `NOTIFY_SOCKET` is not set to a socket address.
     package convenience init?(environment: [String: String] = EnvironmentVariables.current) {
         guard let socket = environment["NOTIFY_SOCKET"], socket.hasPrefix("/") || socket.hasPrefix("@") else {
             return nil
         }
-        // A watchdog that was set for another process doesn't concern this one.
+        // A watchdog that was configured for another process does not apply.
         let isOurs = environment["WATCHDOG_PID"].map { $0 == String(Machine.processID) } ?? true
         let limit = environment["WATCHDOG_USEC"].flatMap { Int64($0) }.flatMap { $0 > 0 && isOurs ? $0 : nil }
         self.init(socket: socket, watchdog: limit.map { .microseconds($0) })
     }
 
-    /// A name that begins with `@` is an abstract one, in no file system.
+    /// Creates a client for the socket. A name that begins with `@` is in the abstract namespace.
     package init?(socket: String, watchdog: Duration? = nil) {
         var bytes = Array(socket.utf8)
         guard bytes.count < MemoryLayout.size(ofValue: sockaddr_un().sun_path) else { return nil }
@@ -31,7 +32,7 @@ package final class ServiceManager: Sendable {
         self.watchdog = watchdog
     }
 
-    /// Never waits. What can't be delivered now goes along with the next message, in order.
+    /// Sends a message without blocking. Undelivered messages are retried in order with the next one.
     package func tell(_ message: String) {
         unsent.withLock { queue in
             queue.append(message)
@@ -39,12 +40,12 @@ package final class ServiceManager: Sendable {
                 if send(next) == EAGAIN { break }
                 queue.removeFirst()
             }
-            // A service manager that never reads must not let the queue grow.
+            // The queue is bounded in case the service manager never reads.
             if queue.count > 16 { queue.removeFirst() }
         }
     }
 
-    /// `MONOTONIC_USEC`: the clock of the service manager.
+    /// The current time on the service manager's clock, for `MONOTONIC_USEC`.
     package static var monotonicMicroseconds: Int64 {
         var now = timespec()
         clock_gettime(CLOCK_MONOTONIC, &now)
@@ -58,7 +59,7 @@ package final class ServiceManager: Sendable {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path) }
-        // The length counts: an abstract name may hold zeros and has none at its end.
+        // The length must be exact, because an abstract name can contain NUL bytes and has no terminator.
         let size = MemoryLayout<sa_family_t>.size + path.count + (path.first == 0 ? 0 : 1)
         let bytes = Array(message.utf8)
         let sent = withUnsafePointer(to: &address) { pointer in

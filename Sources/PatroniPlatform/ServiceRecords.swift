@@ -1,17 +1,17 @@
-// Where a domain's servers are, as its DNS says.
+// Looks up DNS SRV records.
 
 import CPlatform
 
 /// One SRV record.
 package struct ServiceRecord: Sendable, Hashable {
-    /// The lower, the earlier.
+    /// The priority. Lower values are preferred.
     package var priority: Int
     package var host: String
     package var port: Int
 
-    /// The records of `_etcd-client._tcp.example.org`, the preferred first; empty when there are none, or no name server answers.
-    /// `nameServerPort`: of a name server on this machine that is asked instead of the system's. Blocking, for seconds where DNS
-    /// is dead.
+    /// Returns the records for a name such as `_etcd-client._tcp.example.org` in order of preference. The result is
+    /// empty if there are none or no name server responds. `nameServerPort` selects a name server on this host instead
+    /// of the system's. This call blocks, for several seconds if DNS is down.
     package static func find(_ name: String, nameServerPort: UInt16 = 0) -> [ServiceRecord] {
         var text = [CChar](repeating: 0, count: 65_536)
         let length = cplatform_service_records(name, nameServerPort, &text, Int32(text.count))

@@ -1,12 +1,12 @@
-// Signals as a stream of values.
+// Delivers Unix signals as an asynchronous stream.
 
 import CPlatform
 import Glibc
 
-/// The signals the program listens to.
+/// The signals that the process handles.
 package enum ProcessSignal: Sendable, Hashable, CaseIterable {
     case hangUp, interrupt, quit, userOne, userTwo, terminate
-    /// A child of ours, or one that we inherited, has ended.
+    /// A child or an adopted orphan has exited.
     case childEnded
 
     package var number: Int32 {
@@ -27,17 +27,18 @@ package enum ProcessSignal: Sendable, Hashable, CaseIterable {
     }
 }
 
-/// Turns signals into values. One stream at a time for the whole process, as signal handlers are.
+/// Converts signals to stream elements. Signal handlers are process-wide, so only one stream can exist at a time.
 ///
-/// A handler that writes to a pipe, rather than ignoring the signals and asking Dispatch: programs we start get the
-/// defaults back by themselves, an ignored signal would stay ignored in them.
+/// A handler writes each signal to a pipe. Dispatch would require ignoring the signals, and subprocesses inherit
+/// ignored signals, whereas handlers are reset to the default.
 package enum SignalStream {
-    /// Starts listening; the stream keeps the newest 64 signals. SIGPIPE is ignored from now on.
+    /// Installs the handlers and ignores SIGPIPE. The stream buffers the newest 64 signals.
     package static func start(_ signals: [ProcessSignal]) throws(Errno) -> AsyncStream<ProcessSignal> {
         var ends: [Int32] = [-1, -1]
         guard cplatform_pipe(&ends) == 0 else { throw .last }
         let (reading, writing) = (Descriptor(ends[0]), Descriptor(ends[1]))
-        // A handler must never wait, even when the pipe is full; nor may the reader wait for another signal.
+        // Both ends are non-blocking, so that a handler never blocks on a full pipe and the reader never blocks on an
+        // empty one.
         for end in ends where fcntl(end, F_SETFL, O_NONBLOCK) != 0 { throw .last }
         let (stream, continuation) = AsyncStream.makeStream(
             of: ProcessSignal.self, bufferingPolicy: .bufferingNewest(64))
@@ -47,7 +48,7 @@ package enum SignalStream {
             let code = cplatform_signal_to_descriptor(signal.number, writing.fd)
             if code != 0 { throw Errno(code) }
         }
-        // Keeps the writing end open until the stream ends; closing it ends the watch.
+        // The write end stays open until the stream terminates. Closing it stops the reader.
         continuation.onTermination = { @Sendable _ in
             for signal in signals { cplatform_signal_default(signal.number) }
             withExtendedLifetime(writing) {}
@@ -55,7 +56,7 @@ package enum SignalStream {
         return stream
     }
 
-    /// Hands over what has come, and waits for more until the writing end is closed.
+    /// Yields the pending signals, and keeps listening until the write end is closed.
     private static func listen(_ reading: Descriptor, _ continuation: AsyncStream<ProcessSignal>.Continuation) {
         DescriptorWatch.shared.once(reading) {
             var bytes = [UInt8](repeating: 0, count: 64)

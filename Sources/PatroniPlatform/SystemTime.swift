@@ -1,20 +1,20 @@
-// The only place that reads a clock.
+// The only code that reads a clock.
 
 import Glibc
 import PatroniSupport
 import Synchronization
 
-/// Where time comes from; the simulator has its own.
+/// A source of time and timers. The simulator provides a virtual one.
 package protocol TimeSource: Sendable {
     var now: Moment { get }
     var wallTime: WallTime { get }
-    /// Returns early, without an error, when the task is cancelled.
+    /// Sleeps until the deadline. Returns early, without an error, if the task is cancelled.
     func sleep(until deadline: Moment) async
-    /// Calls `ring` at `deadline` unless it is called off before. One that is called off may still ring.
+    /// Calls the handler at `deadline` unless the alarm is cancelled first. A cancelled alarm can still fire.
     func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm
 }
 
-/// What rings at its time.
+/// A cancellable one-shot timer.
 package struct Alarm: Sendable {
     private let off: @Sendable () -> Void
 
@@ -24,16 +24,16 @@ package struct Alarm: Sendable {
 }
 
 extension TimeSource {
-    /// Between a half of the delay and one and a half, so that members don't come all at once.
+    /// Returns between 0.5 and 1.5 times `delay`, so that members do not act simultaneously.
     package func spread(_ delay: Duration) -> Duration {
-        // The clock's last digits are as good as dice; members on one machine read them at different moments.
+        // The low digits of the clock are random enough. Members on the same host read them at different times.
         let share = now.nanoseconds / 100 % 1000
         return delay / 2 + delay * Int(share) / 1000
     }
 
     package func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm { sleeper(deadline, ring) }
 
-    /// An alarm that is a task which sleeps till then.
+    /// Returns an alarm that is implemented as a sleeping task.
     package func sleeper(_ deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
         let task = Task {
             await sleep(until: deadline)
@@ -43,11 +43,12 @@ extension TimeSource {
     }
 }
 
-/// The machine's clocks.
+/// The system clocks.
 package struct SystemTime: TimeSource {
     package init() {}
 
-    /// `CLOCK_BOOTTIME`: goes on while the machine sleeps, so that a lease is never believed after a suspend.
+    /// The time from `CLOCK_BOOTTIME`, which keeps running while the host is suspended, so that an expired lease never
+    /// appears valid after a resume.
     package var now: Moment {
         var time = timespec()
         clock_gettime(CLOCK_BOOTTIME, &time)
@@ -60,7 +61,7 @@ package struct SystemTime: TimeSource {
         return WallTime(microseconds: Int64(time.tv_sec) * 1_000_000 + Int64(time.tv_nsec) / 1000)
     }
 
-    /// What this process has used of the processors so far.
+    /// The CPU time that this process has used.
     package static var processorTime: Duration {
         var time = timespec()
         clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time)

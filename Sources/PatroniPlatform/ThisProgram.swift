@@ -1,4 +1,4 @@
-// What the build has written into this program.
+// The version that the build embedded in this binary.
 
 import CPlatform
 import PatroniSupport

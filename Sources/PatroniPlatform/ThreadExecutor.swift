@@ -1,12 +1,12 @@
-// Threads of our own, for calls that block: the cooperative pool has as few threads as the machine has cores.
+// Dedicated threads for blocking calls, because the cooperative pool has only one thread per core.
 
 import CPlatform
 import PatroniSupport
 import Synchronization
 
-/// A thread of the operating system that runs one closure and ends.
+/// An operating system thread that runs one closure and exits.
 package enum OwnThread {
-    /// Returns an errno when the system has no thread to give.
+    /// Starts the thread. Returns zero, or an error number if it could not be created.
     @discardableResult
     package static func start(
         name: String, stackBytes: Int = 256 * 1024, _ body: @escaping @Sendable () -> Void
@@ -30,9 +30,9 @@ package enum OwnThread {
     }
 }
 
-/// An actor's executor whose work never runs on the cooperative pool: the actor may block without stopping others.
+/// A serial executor that never uses the cooperative pool, so its actor can block without stalling other tasks.
 ///
-/// It has a thread only while there is something to do.
+/// It occupies a thread only while it has jobs.
 package final class ThreadExecutor: SerialExecutor {
     private struct Queue {
         var jobs: [UnownedJob] = []
@@ -40,7 +40,7 @@ package final class ThreadExecutor: SerialExecutor {
     }
 
     private let queue = Mutex(Queue())
-    /// The thread that runs jobs just now.
+    /// The ID of the thread that is currently running jobs.
     private let thread = Atomic<Int32>(0)
 
     package init() {}
@@ -55,7 +55,7 @@ package final class ThreadExecutor: SerialExecutor {
         if needsThread { BlockingThreads.shared.run { self.run() } }
     }
 
-    /// Stops the program when it is called from another thread: what blocks must never get onto the cooperative pool.
+    /// Traps if called from another thread, because blocking work must never run on the cooperative pool.
     package func preconditionOnThread() {
         let mine = thread.load(ordering: .relaxed)
         precondition(mine == Machine.threadID, "blocking work has left its own thread")
@@ -75,7 +75,7 @@ package final class ThreadExecutor: SerialExecutor {
     }
 }
 
-/// Runs a short blocking call (a file, a directory) off the cooperative pool and returns what it gave.
+/// Runs a short blocking call, such as a file operation, off the cooperative pool and returns its result.
 package func offPool<Value: Sendable, Failure: Error>(
     _ body: @escaping @Sendable () throws(Failure) -> Value
 ) async throws(Failure) -> Value {
@@ -89,8 +89,8 @@ package func offPool<Value: Sendable, Failure: Error>(
     return try result.get()
 }
 
-/// As `offPool`, but gives up at the deadline with nil: the call goes on alone and its result is dropped. For what a
-/// dead disk could hold for ever.
+/// Like `offPool`, but returns nil at the deadline. The call then continues and its result is discarded. Use this for
+/// calls that can hang on a failed disk.
 package func offPool<Value: Sendable>(
     by deadline: Moment, time: any TimeSource = SystemTime(), _ body: @escaping @Sendable () -> Value
 ) async -> Value? {
@@ -99,5 +99,5 @@ package func offPool<Value: Sendable>(
     return await answer.value(by: deadline, time: time)
 }
 
-/// Even if a dead disk holds all of these, there are threads for everything else.
+/// The limit ensures that a failed disk cannot occupy the threads that other work needs.
 private let blockingCalls = BlockingCalls(limit: 64)

@@ -1,9 +1,9 @@
-// Waking a thread that waits in poll(2).
+// Wakes a thread that is blocked in poll(2).
 
 import CPlatform
 import Glibc
 
-/// A descriptor to poll on that any thread can make readable.
+/// An eventfd that any thread can make readable.
 package final class WakeUp: Sendable {
     package let descriptor: Int32
 

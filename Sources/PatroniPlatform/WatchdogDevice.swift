@@ -1,38 +1,37 @@
-// A device that resets the whole machine unless the agent keeps it alive in time (HA-297).
+// A device that resets the host unless the agent sends keepalives in time (HA-297).
 
 import CPlatform
 import Glibc
 import SystemPackage
 
-/// An open watchdog: from `init` on it counts down. Every call may take a while, hardware is slow.
+/// An open watchdog device, which is armed from initialization. Any call can block on slow hardware.
 ///
-/// The descriptor is closed in programs that we start: as long as any process has it open, nothing stops the countdown.
+/// The descriptor is close-on-exec, because the countdown cannot be stopped while any process has the device open.
 package struct WatchdogDevice: Sendable {
     package enum Driver: Sendable, Hashable {
         case linux
-        /// A named pipe at whose other end a test listens: what would be a request to the kernel is a line of text there
-        /// (HA-373).
+        /// A named pipe that a test reads. Each kernel request is replaced by a line of text (HA-373).
         case testing
     }
 
     package let path: FilePath
     package let name: String
     package let takesTimeout: Bool
-    /// As the driver says; ``endsCounting()`` tells whether that is true.
+    /// Whether the driver claims that the device can be disabled. ``disarm()`` shows whether that is true.
     package internal(set) var canBeStopped: Bool
-    /// How long it waits for the next ``keepAlive()``, in seconds.
+    /// The number of seconds that the device waits for the next ``keepAlive()``.
     package private(set) var timeout: Int
     private let driver: Driver
     private let descriptor: Int32
 
-    /// What would keep `path` from being opened, as far as that can be told without starting the countdown.
+    /// Returns the reason why `path` cannot be opened, as far as that can be determined without arming the device.
     package static func problem(with path: FilePath) -> String? {
         if !FileReading.exists(path) { return "\(path) is not there" }
         return Machine.mayWrite(path) ? nil : "this user may not write to \(path)"
     }
 
     package init(opening path: FilePath, as driver: Driver) throws(FileError) {
-        // Without O_NONBLOCK, opening a pipe would wait for its reader.
+        // Without O_NONBLOCK, opening a pipe would block until it has a reader.
         let descriptor = open(path.string, O_WRONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw FileError("open", path, .last) }
         do throws(FileError) {
@@ -40,14 +39,14 @@ package struct WatchdogDevice: Sendable {
             (name, takesTimeout, canBeStopped) = (found.name, found.takesTimeout, found.canBeStopped)
             timeout = try driver == .testing ? 60 : Self.timeout(descriptor, path)
         } catch {
-            // A file that is no watchdog must not be written to.
+            // A file that is not a watchdog device must not be written to.
             if error.cause == .system(Errno(ENOTTY)) { close(descriptor) } else { try? Self.stop(descriptor, path) }
             throw error
         }
         (self.path, self.driver, self.descriptor) = (path, driver, descriptor)
     }
 
-    /// The countdown begins anew. The driver may round; ``timeout`` tells what has come of it.
+    /// Sets the timeout and restarts the countdown. The driver can round the value, and ``timeout`` has the result.
     package mutating func setTimeout(_ seconds: Int) throws(FileError) {
         switch driver {
         case .linux:
@@ -61,24 +60,24 @@ package struct WatchdogDevice: Sendable {
         }
     }
 
-    /// The countdown begins anew.
+    /// Restarts the countdown.
     package func keepAlive() throws(FileError) { try Self.write("1", descriptor, path) }
 
-    /// Ends the countdown while the device stays open. False: nothing ends it, as with a driver that was loaded with `nowayout`;
-    /// closing the device then has the machine reset.
+    /// Stops the countdown and keeps the device open. Returns false if that is impossible, as with a driver loaded with
+    /// `nowayout`. Closing such a device resets the host.
     package func endsCounting() -> Bool {
         switch driver {
         case .testing: return canBeStopped
         case .linux:
-            // WDIOC_SETOPTIONS and WDIOS_DISABLECARD of linux/watchdog.h.
+            // The constants are WDIOC_SETOPTIONS and WDIOS_DISABLECARD from linux/watchdog.h.
             var options: Int32 = 1
             if ioctl(descriptor, 0x8004_5704, &options) == 0 { return true }
-            // A driver without this request is believed.
+            // If the driver does not support this request, its reported capability is trusted.
             return errno != EBUSY && canBeStopped
         }
     }
 
-    /// Ends the countdown, if anything can. The device is closed in any case.
+    /// Stops the countdown if possible, and always closes the device.
     package func stop() throws(FileError) { try Self.stop(descriptor, path) }
 
     private static func stop(_ descriptor: Int32, _ path: FilePath) throws(FileError) {

@@ -1,4 +1,4 @@
-// What the REST API needs done by the agent. Everything that only reads or checks stays in PatroniAPI.
+// The operations that the REST API needs from the agent. Logic that only reads or validates stays in PatroniAPI.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -6,76 +6,79 @@ import PatroniDiagnostics
 import PatroniHA
 import PatroniSupport
 
-/// The agent, seen from the REST API. No call may wait for longer than its own deadline.
+/// The agent's interface for the REST API. No call is allowed to block beyond its own deadline.
 package protocol APIBackend: Sendable {
-    /// Asks PostgreSQL how it is, within two seconds, without disturbing the loop.
+    /// Queries the status of PostgreSQL within two seconds, independently of the HA loop.
     func readServer() async -> ServerReading
-    /// Does a new client's write get through? Nil: this member is no primary.
+    /// Probes whether a new client can write. Returns nil if this member is not a primary.
     func tryWriting(_ kind: WriteTrialKind) async -> WriteReport?
-    /// The last changes at this member.
+    /// Returns this member's recent flight record entries.
     func flightLog() async -> FlightLog
 
-    /// Where a setting's value comes from; nil: there is no setting of this name.
+    /// Returns the sources of a setting's value, or nil if there is no such setting.
     func explain(_ setting: String) async -> SettingExplanation?
 
-    /// Ends of this member's WAL that were thrown away, the newest first.
+    /// Returns the WAL tails that this member has discarded, newest first.
     func losses() async -> [LostTail]
-    /// With the changes one by one.
+    /// Returns the discarded WAL tails with their decoded transactions.
     func lostChanges() async -> [LostChanges]
 
-    // MARK: the store
+    // MARK: DCS
 
     func readCluster() async throws(StoreFailure) -> Cluster
     /// A nil version writes unconditionally.
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?) async -> WriteOutcome
-    /// A nil request clears the key; a nil version writes unconditionally.
+    /// A nil request clears the key. A nil version writes unconditionally.
     func writeFailover(_ request: FailoverRequest?, ifVersion: KeyVersion?) async -> WriteOutcome
 
-    // MARK: the loop
+    // MARK: HA loop
 
-    /// Starts a turn now.
+    /// Starts an HA cycle immediately.
     func wakeLoop()
     /// Reads the configuration file again, as SIGHUP does.
     func reload()
-    /// What the members answer when asked directly, within two seconds.
+    /// Queries the status of the members directly, within two seconds.
     func peerStatus(of members: [Member]) async -> [PeerStatus]
-    /// A JSON page of another member's REST API, such as `why`; nil: no answer.
+    /// Fetches a JSON endpoint, such as `why`, from another member's REST API. Returns nil if there is no response.
     func page(_ path: String, of member: Member) async -> JSON?
 
     // MARK: PostgreSQL
 
     /// Restarts now, if the request's conditions are met.
     func restart(_ request: RestartRequest) async -> RestartOutcome
-    /// False: another restart is scheduled already.
+    /// Schedules a restart. Returns false if another restart is already scheduled.
     func scheduleRestart(_ request: RestartRequest, at: ScheduledTime) async -> Bool
-    /// False: there was none.
+    /// Deletes the scheduled restart. Returns false if there was none.
     func deleteScheduledRestart() async -> Bool
-    /// Nil when it has been started, otherwise the reason why not, in the client's words (API-176).
+    /// Starts a reinitialization. Returns nil on success, or otherwise the error message for the client (API-176).
     func reinitialize(force: Bool, fromLeader: Bool) async -> ReinitRefusal?
 
-    /// Can this member go to a new major version of PostgreSQL? Changes nothing, and takes some seconds.
+    /// Checks whether this member can be upgraded to a new major version of PostgreSQL. It changes nothing and takes a
+    /// few seconds.
     func examine(_ question: UpgradeQuestion) async -> UpgradeReport
 
-    /// Takes the notice of a Citus worker's primary, for which this member is the coordinator.
+    /// Handles a notification from a Citus worker's primary. This member is the coordinator.
     func take(_ notice: CitusNotice) async
 
-    /// Plays a failed primary for a drill, until another member leads. Nil when it has begun, otherwise the reason why not.
+    /// Simulates a primary failure for a drill, until another member is the leader. Returns nil on success, or
+    /// otherwise the reason for refusing.
     func playDead() async -> String?
 
-    /// The primary tells this member that it goes on without the store.
+    /// Handles a primary's request to continue without the DCS.
     func failsafe(_ notice: FailsafeNotice) async -> FailsafeAnswer
-    /// The leader's heartbeat. `version`: that of the `/sync` by which the leader relies on this member.
+    /// Handles a heartbeat from the leader. `version` is the stamp of the takeover list that the leader relies on.
     func heartbeat(of leader: MemberName, on version: KeyVersion?) async -> HeartbeatAnswer
-    /// The leader has stopped PostgreSQL and gives the leader key up.
+    /// Handles the notification that the leader has stopped PostgreSQL and is releasing the leader lock.
     func farewell(of leader: MemberName) async
-    /// The leader that this member hears; nil: none.
+    /// Returns the leader that this member can reach, or nil if there is none.
     func heardLeader() async -> MemberName?
 }
 
-/// What became of an immediate restart; the words are for the client (API-167, API-168).
+/// The outcome of an immediate restart (API-167, API-168).
 package enum RestartOutcome: Sendable, Hashable {
     case restarted
-    /// Such as "restart conditions are not satisfied", "postgres is still starting", "restart failed".
+    /// The restart did not happen. The message is for the client, such as "restart conditions are not satisfied",
+    /// "postgres is still starting" or "restart failed".
     case notDone(String)
 }
 
@@ -93,7 +96,7 @@ package struct FailsafeNotice: Sendable, Hashable {
         self.slots = slots
     }
 
-    /// Nil when the body has no name.
+    /// Returns nil if the body has no member name.
     package init?(body: JSONObject) {
         guard let name = body["name"]?.string, !name.isEmpty else { return nil }
         self.name = MemberName(name)
@@ -117,10 +120,10 @@ package struct FailsafeNotice: Sendable, Hashable {
     }
 }
 
-/// This member's answer to the notice (API-180, API-181, API-203).
+/// This member's response to a failsafe request (API-180, API-181, API-203).
 package enum FailsafeAnswer: Sendable, Hashable {
-    /// The primary may go on. With this member's position, and how long it promises not to take over.
+    /// The primary can continue. The values are this member's LSN and how long it promises not to take over.
     case accepted(LSN?, for: Duration)
-    /// The primary must not go on, because there might be two.
+    /// The primary must not continue, because that could cause split-brain.
     case refused(FailsafeRefusal)
 }

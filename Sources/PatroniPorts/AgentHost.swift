@@ -1,4 +1,4 @@
-// What else the loop touches: the configuration's files and the agent's log.
+// The HA loop's interface to the host: configuration files, persistent state and logging.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -7,36 +7,37 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Files and log of one agent; a simulator has its own.
+/// The files and log of one agent. The simulator provides its own implementation.
 package protocol AgentHost: Sendable {
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration
-    /// Keeps the dynamic configuration beside the data; the problem when it could not.
+    /// Saves the dynamic configuration next to the data. Returns an error message if that fails.
     func remember(_ copy: ConfigurationKeeper.Copy, by deadline: Moment, time: any TimeSource) async -> String?
-    /// Keeps a standby's seal beside the data; the problem when it could not.
+    /// Saves a standby's seal next to the data. Returns an error message if that fails.
     func keep(_ seal: Seal, of member: MemberName, in directory: FilePath, by deadline: Moment, time: any TimeSource)
         async
         -> String?
     func keptSeal(of member: MemberName, in directory: FilePath) async -> Seal?
-    /// Keeps the lease for this member's next agent; nil removes the note. False when that could not be done.
+    /// Saves the lease for this member's next agent, or removes it if the value is nil. Returns false if that fails.
     func keep(_ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool
     func keptLease(of member: MemberName, in directory: FilePath) async -> LeaseNote?
-    /// That this cluster has had other members, kept beside the data; the problem when it could not.
+    /// Saves a marker next to the data that the cluster has had other members. Returns an error message if that fails.
     func noteOthers(in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> String?
     func hasHadOthers(in directory: FilePath) async -> Bool
     func configureLog(_ options: LogOptions)
     var logBacklog: LogBacklog { get }
-    /// Tells the service manager. Does not wait.
+    /// Notifies the service manager of the new phase, without blocking.
     func enter(_ phase: ServicePhase)
-    /// Renews the logins to the store and to the other members as the configuration says now. Does not wait.
+    /// Updates the credentials for the DCS and the other members from the configuration, without blocking.
     func renewLogins(_ configuration: AgentConfiguration)
 }
 
-/// Where the program is in its life, as a service manager sees it.
+/// The agent's lifecycle phase, as reported to a service manager.
 package enum ServicePhase: Sendable {
     case starting, running, reloading, stopping
 }
 
-/// Sees what an agent decides and believes, at the moment when it does. For records and for the simulator's checks.
+/// Receives an agent's decisions and lease changes as they happen, for flight records and the simulator's invariant
+/// checks.
 package protocol AgentWitness: Sendable {
     func decided(_ verdict: Verdict, in turn: Turn)
     func believes(in lease: Lease)

@@ -13,7 +13,8 @@ package struct ChildJob: Sendable {
 
     package func cancel() { task.cancel() }
 
-    /// If the calling task is cancelled, `forwards` decides whether this one is cancelled too.
+    /// Waits for the work to finish. If the calling task is cancelled, `forwards` decides whether the work is cancelled
+    /// too.
     package func finish(forwardingCancellation forwards: @Sendable () -> Bool = { false }) async throws(JobFailure) {
         let failure = await withTaskCancellationHandler {
             await task.value

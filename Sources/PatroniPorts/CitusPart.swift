@@ -1,14 +1,14 @@
-// What a member of a Citus cluster has besides its own cluster: a view of the other groups, and at the coordinator the list
-// of all nodes.
+// The additional dependencies of a Citus member: read access to the other groups and, on the coordinator, the node
+// table.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// No election depends on it: every group elects its primary by itself.
+/// The Citus dependencies of an agent. No election depends on them, because each group elects its own primary.
 package struct CitusPart: Sendable {
     package let group: Int
     package let groups: any GroupStore
-    /// Nil at workers.
+    /// The coordinator's node table, or nil on a worker.
     package let nodes: (any CitusNodeTable)?
 
     package init(group: Int, groups: any GroupStore, nodes: (any CitusNodeTable)?) {
@@ -20,11 +20,12 @@ package struct CitusPart: Sendable {
 
 /// The coordinator's `pg_dist_node`, while this member is its primary.
 package protocol CitusNodeTable: Sendable {
-    /// Brings the table in line with what the store said at `seen`. Returns without waiting for that.
+    /// Starts to update the table to the topology that was read from the DCS at `seen`. It returns without waiting for
+    /// the update.
     func compare(_ wanted: [CitusTopology], seen: Moment) async
-    /// Takes a notice of a worker's primary, with its group as it is now. For a primary that is about to stop, returns when
-    /// clients' statements wait.
+    /// Handles a notification from a worker's primary, given the current topology of its group. If that primary is
+    /// about to stop, it returns once client statements are paused.
     func take(_ notice: CitusNotice, _ wanted: CitusTopology) async
-    /// This member is no longer a primary.
+    /// Discards all state, because this member is no longer a primary.
     func forget() async
 }

@@ -1,54 +1,58 @@
-// The contract every store keeps. One test suite (StoreContract) holds all of them to it.
+// The interface that every DCS backend implements. One contract test suite verifies all of them.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// A distributed configuration store as the agent sees it: one cluster's keys, this member's session.
+/// The agent's client for a distributed configuration store (DCS), scoped to one cluster's keys and this member's
+/// session.
 ///
-/// Every call ends by its deadline, whatever the servers do. A call that got no answer says so (`unknown`, or a
-/// ``StoreFailure``) and is never reported as a refusal. Waiting for a deadline blocks no thread.
+/// Every call returns by its deadline, regardless of the servers. A missing response is reported as `unknown` or as a
+/// ``StoreFailure``, and never as a rejection. Waiting does not block a thread.
 package protocol ConfigurationStore: Sendable {
-    /// The store's section name in the configuration (`etcd3`, `embedded`).
+    /// The name of the backend's section in the configuration, such as `etcd3` or `embedded`.
     var kind: String { get }
     var abilities: StoreAbilities { get }
 
-    /// Everything below the cluster's path as one consistent view, our own writes included. It may come from a copy that a
-    /// watch keeps, and lack others' last writes. That is enough for a turn that decides nothing about the leader.
+    /// Reads all of the cluster's keys as one consistent view that includes this member's own writes. It can come from
+    /// a watch cache and lack other members' latest writes, which is enough for an HA cycle that makes no leadership
+    /// decision.
     func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster
-    /// The same from the servers: no acknowledged write is missing. Every decision about the leader needs it.
+    /// Reads the cluster from the DCS servers, including every acknowledged write. Every leadership decision requires
+    /// this read.
     func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster
 
-    // MARK: the leader key
+    // MARK: Leader lock
 
-    /// Takes the leader key if it is free. Taking it when it is ours already succeeds.
+    /// Acquires the leader lock if it is free. It also succeeds if this member already holds the lock.
     func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer
-    /// Keeps the leader key alive for another `ttl`. A key under an earlier session of ours is taken over; a missing one is
-    /// `lostTo(nil)`, as another member may have led since.
+    /// Renews the leader lock for another `ttl`. A lock under an earlier session of this member is taken over. A
+    /// missing lock results in `lostTo(nil)`, because another member might have been the leader since.
     ///
-    ///
-    /// With ``StoreAbilities/reportBesideLeader`` the leader's report goes along in the same write. In other stores it waits
-    /// for ``writeStatus(_:by:)``.
+    /// If the backend has the `statusInLeaderObject` capability, `status` is stored in the same write. Other backends
+    /// store it in ``writeStatus(_:by:)``.
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderKeyAnswer
-    /// Gives the leader key up, only if it is ours; with `position` the status is written first (DCS-049).
+    /// Releases the leader lock if this member holds it. If `position` is given, the status is written first (DCS-049).
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome
-    /// Writes `/sync` on condition of its version, and with it takes the leader key from any holder. Without
-    /// ``StoreAbilities/transactions`` the key follows a moment later, and may be missing when the answer is `unknown`.
+    /// Writes `/sync` if it has the given version, and takes the leader lock from any holder. Without the
+    /// `transactions` capability the lock is written second, and might be missing if the result is `unknown`.
     func takeOver(_ sync: SyncState, ifVersion: KeyVersion, by deadline: Moment) async -> LeaderKeyAnswer
-    /// The same by the key `successors`. Without ``StoreAbilities/transactions`` an election may come between the two writes, so
-    /// the leader key is taken from `leader` only.
+    /// Takes over through the `successors` key. Without the `transactions` capability an election can happen between
+    /// the two writes, so the leader lock is taken only from `leader`.
     func succeed(
         _ leader: MemberName, writing successors: TakeoverList, ifVersion: KeyVersion, by deadline: Moment
     ) async -> LeaderKeyAnswer
 
-    // MARK: what the leader and the members write
+    // MARK: Member and leader keys
 
-    /// Publishes this member under the session; skipped when nothing changed and the session lives (DCS-052).
+    /// Publishes this member's key under its session. The write is skipped if nothing changed and the session is alive
+    /// (DCS-052).
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome
     /// Removes this member's key at once instead of letting it expire.
     func removeMember(by deadline: Moment) async -> WriteOutcome
-    /// Writes the leader's report; parts that are nil keep their last value, an unchanged report is not written.
+    /// Writes the leader's status. Nil fields keep their last value, and an unchanged status is not written.
     func writeStatus(_ status: ClusterStatus, by deadline: Moment) async -> WriteOutcome
-    /// Writes only if `last` is still stored: a leader whose machine slept must not replace a newer history.
+    /// Writes the history only if `last` is still stored, so that a leader whose host was suspended cannot replace a
+    /// newer history.
     func writeHistory(_ history: TimelineHistory, over last: TimelineHistory?, by deadline: Moment) async
         -> WriteOutcome
     /// Claims this timeline for a promotion, only if `last` is still the last one claimed.
@@ -57,39 +61,41 @@ package protocol ConfigurationStore: Sendable {
     func writeUpgrade(_ plan: MajorUpgrade, over last: MajorUpgrade?, by deadline: Moment) async -> WriteOutcome
     func writeFailsafe(_ members: [MemberName: String], by deadline: Moment) async -> WriteOutcome
 
-    // MARK: compare-and-swap; a nil version writes unconditionally
+    // MARK: Compare-and-swap writes, which are unconditional if the version is nil
 
     /// A nil request clears the key (`{}`).
     func writeFailover(_ request: FailoverRequest?, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
     func writeConfiguration(_ values: JSONObject, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
-    /// Writes only where the configuration is missing or unreadable: an operator may have been faster than the leader that
-    /// noticed it (HA-023).
+    /// Writes the configuration only if it is missing or malformed, because an operator might have written it since the
+    /// leader checked (HA-023).
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome
-    /// Here nil means "only if the key is absent or its version unknown to us", as Patroni does.
+    /// Writes `/sync`. As in Patroni, a nil version succeeds only if the key is absent or this client has no version
+    /// for it.
     func writeSync(_ state: SyncState, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
-    /// Here, too, nil means "only if the key is absent". Each write makes a new version, also of the same list.
+    /// Writes `successors`. A nil version succeeds only if the key is absent. Every write creates a new version, even
+    /// if the list is unchanged.
     func writeSuccessors(_ list: TakeoverList, ifVersion: KeyVersion?, by deadline: Moment) async -> WriteOutcome
 
-    // MARK: the initialize key
+    // MARK: The `initialize` key
 
-    /// Claims the right to bootstrap: creates the key, empty, if it is absent (HA-046).
+    /// Claims the right to bootstrap by creating the key with an empty value, if it is absent (HA-046).
     func claimInitialize(by deadline: Moment) async -> WriteOutcome
-    /// Writes the system identifier: after bootstrap, or to repair a lost key.
+    /// Writes the system identifier, after a bootstrap or to restore a lost key.
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome
-    /// Withdraws an unfinished bootstrap: the key disappears.
+    /// Deletes the key after an unfinished bootstrap.
     func cancelInitialize(by deadline: Moment) async -> WriteOutcome
 
     /// Deletes everything below the cluster's path (`patronictl remove`).
     func deleteCluster(by deadline: Moment) async -> WriteOutcome
 
-    // MARK: life
+    // MARK: Lifecycle
 
-    /// News as they happen, until the store is closed. Losing the connection ends nothing: the stream resumes by
-    /// itself, and `missedSome` tells that a fresh read is needed.
+    /// Yields changes until the client is closed. After a lost connection the stream resumes automatically and yields
+    /// `eventsMissed`, which requires a fresh read.
     var changes: AsyncStream<StoreChange> { get }
-    /// New timings from the dynamic configuration; keys get the new ttl at their next renewal.
+    /// Applies new timings from the dynamic configuration. Keys get the new `ttl` at their next renewal.
     func use(_ timings: StoreTimings) async
-    /// Ends streams and connections. The session is left to run out.
+    /// Closes all streams and connections. The session is left to expire.
     func close() async
 }
 
@@ -99,32 +105,32 @@ extension ConfigurationStore {
     }
 }
 
-/// Abilities that only some stores have.
+/// Features that only some DCS backends have.
 package struct StoreAbilities: OptionSet, Sendable, Hashable {
     package let rawValue: Int
 
     package init(rawValue: Int) { self.rawValue = rawValue }
 
-    /// Several keys change at one moment, or none of them.
+    /// Several keys can be changed atomically.
     package static let transactions = StoreAbilities(rawValue: 1)
-    /// The leader's report is stored in the object of the leader key.
+    /// The leader's status is stored in the same object as the leader lock.
     package static let reportBesideLeader = StoreAbilities(rawValue: 2)
 }
 
-/// Something in the store changed, or the session did.
+/// A change to the cluster's keys or to the session.
 package enum StoreChange: Sendable, Hashable {
-    /// The leader key was created, changed hands or went away.
+    /// The leader lock was acquired, transferred or removed.
     case leader(MemberName?)
     case configuration
     case failover
-    /// `/sync` or `successors`.
+    /// `/sync` or `successors` changed.
     case sync
-    /// The leader's position; replicas wake up on it.
+    /// The leader's LSN changed, which wakes up the replicas.
     case status
     case member(MemberName)
     case initialize
-    /// The plan of a major upgrade.
+    /// The plan of a major upgrade changed.
     case upgrade
-    /// The stream was interrupted: anything may have changed.
+    /// The stream was interrupted, so any key might have changed.
     case missedSome
 }

@@ -1,15 +1,15 @@
-// Where an agent records its changes.
+// The interface through which an agent writes its flight record.
 
 import PatroniDiagnostics
 
-/// Takes changes; never waits, never fails.
+/// Stores flight record entries. Writing never blocks and never fails.
 package protocol FlightRecording: Sendable {
     func write(_ entry: FlightEntry)
-    /// The entries of earlier runs, oldest first. Reading them takes a while, and nothing has to wait for it.
+    /// Returns the entries from earlier runs, oldest first. Reading them can be slow, and nothing has to wait for it.
     func earlier() async -> [FlightEntry]
 }
 
-/// Records nothing: for tests, for the simulator, and when the record is switched off.
+/// Discards all entries. It is used in tests, in the simulator and when the flight record is disabled.
 package struct NoFlightRecord: FlightRecording {
     package init() {}
     package func write(_ entry: FlightEntry) {}

@@ -1,11 +1,11 @@
-// All groups of a Citus cluster at once: what its coordinator and patronictl need besides a group's own store.
+// Reads all groups of a Citus cluster, which the coordinator and patronictl need in addition to their own group's keys.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Only reads: each group is written by its own members.
+/// Read-only access to all groups. Each group's keys are written by its own members.
 package protocol GroupStore: Sendable {
-    /// Every group that has keys in the store, as the servers have it now (DCS-060).
+    /// Reads the current state of every group that has keys in the DCS (DCS-060).
     func readGroups(by deadline: Moment) async throws(StoreFailure) -> [Int: Cluster]
     func close() async
 }

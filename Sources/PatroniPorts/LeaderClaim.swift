@@ -1,14 +1,14 @@
-// Why a store is asked for the leader key: every store serves all three cases with one piece of code.
+// The kinds of request for the leader lock. Each DCS backend handles all of them with the same code.
 
-/// Why the leader key is asked for.
+/// The purpose of a request for the leader lock.
 package enum LeaderClaim: Sendable, Hashable {
-    /// After a look at the other members: a free key is taken.
+    /// Acquire the lock if it is free, after comparing with the other members.
     case race
-    /// A free key is not taken, as another member may have led since.
+    /// Renew the lock. A free lock is not acquired, because another member might have been the leader since.
     case renewal
-    /// `/sync` names this member: the key is taken from any holder.
+    /// Take the lock from any holder, because `/sync` names this member as the leader.
     case takeover
-    /// `successors` names this member: the key is taken from this holder, or when it is free.
+    /// Take the lock from this holder, or if it is free, because `successors` names this member as the leader.
     case succession(of: String)
 
     package func replaces(_ holder: String?) -> Bool {

@@ -1,39 +1,41 @@
-// The guard that ends PostgreSQL when the lease is over, even if this agent can't.
+// The interface of the guards that fence PostgreSQL when the lease expires, even if the agent cannot.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// Enforces the lease: after its end PostgreSQL accepts no writes here. No call but `obstacle` waits.
+/// Ensures that PostgreSQL accepts no writes after the lease expires. Only `obstacle` can block.
 package protocol LeaseGuard: Sendable {
-    /// PostgreSQL may accept writes until `end`; nil: without a limit.
+    /// Allows PostgreSQL to accept writes until `end`, or indefinitely if it is nil.
     func allowWrites(until end: Moment?)
-    /// As ``allowWrites(until:)``, for a guard that can only reset the machine. It is also told of a primary that no other
-    /// member could replace, and gets nil as soon as no write is possible here.
+    /// Sets the deadline for a guard that can only reset the host. Unlike ``allowWrites(until:)``, it also applies to a
+    /// primary that no other member could replace, and it is nil as soon as no write is possible.
     func leads(until end: Moment?)
-    /// From `moment` on the agent suspends PostgreSQL, unless it gives another moment before. A machine that slept through
-    /// that moment must not go on writing when it wakes up.
+    /// Announces when the agent will suspend PostgreSQL unless it sets a later time first. A host that is frozen past
+    /// that time must not continue to write when it resumes.
     func holdsWrites(from moment: Moment?)
-    /// A process of its own ends PostgreSQL at the moment that ``allowWrites(until:)`` names.
+    /// Whether a separate process terminates PostgreSQL at the deadline set by ``allowWrites(until:)``.
     var hasFencer: Bool { get }
-    /// Why no promotion may happen here; nil: it may. Asked right before a promotion, and may take a moment.
+    /// Why this member must not be promoted, or nil if it can be. It is checked just before a promotion and can block
+    /// briefly.
     var obstacle: String? { get async }
-    /// Why not even a running primary may go on here; nil: it may.
+    /// Why even a running primary must step down, or nil if it can continue.
     var defect: String? { get }
-    /// The strike since the last call; nil: there was none.
+    /// Returns the fencing event since the last call, or nil if there was none.
     func newStrike() -> GuardStrike?
-    /// A few words for operators; nil: there is nothing to report.
+    /// A short status for operators, or nil if there is nothing to report.
     var summary: String? { get }
     func follow(_ watchdog: WatchdogSettings, _ settings: ClusterSettings)
 }
 
 package enum Fencing {
-    /// The fencer strikes this long before the lease ends: on a busy machine it comes late, clocks differ, and another member
-    /// may lead from the end on. By then the agent has done what it can.
+    /// How long before the lease expires the fencer acts. It can be late on a busy host, clocks drift, and another
+    /// member can be promoted as soon as the lease expires. The agent has had its own chance to stop PostgreSQL by
+    /// then.
     package static let margin: Duration = .milliseconds(500)
 }
 
-/// The guard has ended PostgreSQL.
+/// Records that a guard terminated PostgreSQL.
 package struct GuardStrike: Sendable, Hashable {
     package var at: Moment
     package var processes: Int
@@ -44,7 +46,7 @@ package struct GuardStrike: Sendable, Hashable {
     }
 }
 
-/// No guard: only the agent itself watches the lease.
+/// A guard that does nothing, so that only the agent enforces the lease.
 package struct Unguarded: LeaseGuard {
     package init() {}
     package func allowWrites(until end: Moment?) {}

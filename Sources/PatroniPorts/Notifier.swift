@@ -1,15 +1,15 @@
-// How the agent notifies people of what has happened.
+// The interface through which the agent sends notifications to operators.
 
 import PatroniConfiguration
 import PatroniDiagnostics
 
-/// Takes notices; never waits, never fails.
+/// Sends notifications. Sending never blocks and never fails.
 package protocol Notifier: Sendable {
     func tell(_ notice: Notice)
     func follow(_ settings: NotificationSettings)
 }
 
-/// Sends no notices.
+/// Discards all notifications.
 package struct NoNotifier: Notifier {
     package init() {}
     package func tell(_ notice: Notice) {}

@@ -1,36 +1,37 @@
-// How the loop asks the other members.
+// The interface through which the HA loop contacts the other members.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The other members, asked directly and not through the store.
+/// Sends requests directly to the other members, without using the DCS.
 package protocol Peers: Sendable {
     func status(of members: [Member], by deadline: Moment) async -> [PeerStatus]
     func isAlive(_ member: Member, by deadline: Moment) async -> Bool
-    /// Which of the members still hear the leader, by their own account.
+    /// Returns the members that report that they can still reach the leader.
     func whoHears(_ leader: MemberName, among members: [Member], by deadline: Moment) async -> [MemberName]
-    /// A JSON page of a member's REST API, such as `why`; nil: no answer.
+    /// Fetches a JSON endpoint, such as `why`, from a member's REST API. Returns nil if there is no response.
     func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON?
-    /// Sends a member the leader's heartbeat, with the version of `/sync` by which the leader relies on the others; nil: no
-    /// answer.
+    /// Sends the leader's heartbeat to a member, with the stamp of the takeover list that the leader relies on. Returns
+    /// nil if there is no response.
     func heartbeat(
         of leader: MemberName, on version: KeyVersion?, to member: Member, by deadline: Moment
     ) async -> HeartbeatAnswer?
-    /// Tells the members that this leader has stopped PostgreSQL and gives the leader key up.
+    /// Notifies the members that this leader has stopped PostgreSQL and is releasing the leader lock.
     func sayFarewell(of leader: MemberName, to members: [Member], by deadline: Moment) async
-    /// Tells the leader of Citus' coordinator what becomes of a worker's primary; false: no answer.
+    /// Notifies the Citus coordinator's leader of a change to a worker's primary. Returns false if there is no
+    /// response.
     func tell(_ notice: CitusNotice, to coordinator: Member, by deadline: Moment) async -> Bool
-    /// Asks all members in `circle` (name → REST address) whether the primary may go on without the store, silent ones
-    /// repeatedly; ends by the deadline with one reply for each.
+    /// Requests consent from all `peers` (name to REST API address) for the primary to continue without the DCS,
+    /// retrying unreachable ones. Returns one reply per member by the deadline.
     func failsafe(
         _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply]
 }
 
-/// How one member's REST API answers another's heartbeat.
+/// The HTTP encoding of a heartbeat response.
 extension HeartbeatAnswer {
-    /// The header that says for how many milliseconds the member promises not to take over.
+    /// The header with the number of milliseconds for which the member promises not to take over.
     package static let promiseHeader = "promise"
     package static let sealedText = "Sealed"
 }

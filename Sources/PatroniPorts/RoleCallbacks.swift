@@ -1,8 +1,8 @@
-// The operator's own programs, run when something happens to this member (HA-301 to HA-311).
+// The operator's callback scripts, which run when this member's state or role changes (HA-301 to HA-311).
 
 import PatroniClusterModel
 
-/// Runs what is configured under `callbacks`, `pre_promote` and `before_stop`.
+/// Runs the commands configured under `callbacks`, `pre_promote` and `before_stop`.
 package protocol RoleCallbacks: Sendable {
     func started(as role: MemberRole) async
     func stopped(as role: MemberRole) async
@@ -11,6 +11,7 @@ package protocol RoleCallbacks: Sendable {
     func roleChanged(to role: MemberRole) async
     /// Waits for callbacks that are still running.
     func drain() async
-    /// Nil when it succeeded or none is configured; else why the promotion must not happen.
+    /// Runs `pre_promote`. Returns nil if it succeeded or is not configured, and otherwise the reason to cancel the
+    /// promotion.
     func runPrePromote() async -> String?
 }

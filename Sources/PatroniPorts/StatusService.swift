@@ -1,10 +1,10 @@
-// What the loop asks of the REST API.
+// The interface through which the HA loop reconfigures the REST API.
 
 import PatroniConfiguration
 
-/// The REST API, as the loop uses it.
+/// The REST API, as the HA loop uses it.
 package protocol StatusService: Sendable {
-    /// Takes over changed settings, also certificates renewed in place. If that fails, the API goes on as before, and the
-    /// reason is returned.
+    /// Applies changed settings, and reloads certificates that were replaced in place. On failure, the API keeps its
+    /// old settings and the error message is returned.
     func follow(_ settings: RestAPISettings) async -> String?
 }

@@ -1,4 +1,4 @@
-// The three times by which every store works.
+// The three timing settings that every DCS backend uses.
 
 import PatroniClusterModel
 
@@ -17,6 +17,6 @@ package struct StoreTimings: Sendable, Hashable {
         self.init(ttl: settings.ttl, loopWait: settings.loopWait, retryTimeout: settings.retryTimeout)
     }
 
-    /// Patroni's defaults, until the dynamic configuration is known.
+    /// Creates Patroni's defaults, which apply until the dynamic configuration has been read.
     package init() { self.init(ttl: .seconds(30), loopWait: .seconds(10), retryTimeout: .seconds(10)) }
 }

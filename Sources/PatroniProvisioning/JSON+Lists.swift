@@ -1,4 +1,4 @@
-// Lists and tables of texts in JSON, as this module's files and messages hold them.
+// Conversions between JSON and arrays or dictionaries of strings.
 
 import PatroniSupport
 

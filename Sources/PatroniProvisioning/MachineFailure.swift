@@ -1,12 +1,12 @@
-// Why a command can't go on, and how long it tries before it says so.
+// The error type of node commands, and a helper that retries until a timeout.
 
 import PatroniPlatform
 import PatroniSupport
 
-/// The text says what is wrong and what to do.
+/// An error whose description states the problem and how to fix it.
 struct MachineFailure: Error, Sendable, Equatable, CustomStringConvertible {
     var description: String
-    /// Another attempt would end the same way.
+    /// Whether a retry would fail in the same way.
     var isFinal: Bool
 
     init(_ description: String, isFinal: Bool = false) {
@@ -14,13 +14,13 @@ struct MachineFailure: Error, Sendable, Equatable, CustomStringConvertible {
         self.isFinal = isFinal
     }
 
-    /// For errors of lower modules, which describe themselves.
+    /// Runs `body` and converts any error to this type, keeping its description.
     static func catching<Value>(_ body: () throws -> Value) throws(MachineFailure) -> Value {
         do { return try body() } catch { throw MachineFailure("\(error)") }
     }
 }
 
-/// Repeats `attempt` until it succeeds; at the limit its last failure is thrown.
+/// Repeats `attempt` until it succeeds. Throws its last error if that is final or the time limit has passed.
 func eventually<Value>(
     within limit: Duration, _ attempt: () async throws(MachineFailure) -> Value
 ) async throws(MachineFailure) -> Value {

@@ -19,7 +19,7 @@ struct MaintenanceDaemon {
     private var renewal: WitnessRenewal
     private var signer: WitnessSigner
     private var notBefore: [Job: Moment] = [:]
-    /// The last attempt's failure, until one succeeds.
+    /// The most recent error of each job, until the job succeeds.
     private var failures: [Job: String] = [:]
     private var loggedTroubles: [String] = []
     private var etcdProcess: Int32?
@@ -46,7 +46,7 @@ struct MaintenanceDaemon {
         }
     }
 
-    /// Does nothing while a command is changing the node. A job that fails is retried after a minute.
+    /// Runs a job unless a command is modifying the node. A job that fails is retried after a minute.
     private mutating func attempt(_ job: Job, _ work: (inout Self) async throws(MachineFailure) -> Void) async {
         guard notBefore[job].map({ host.time.now >= $0 }) ?? true, let lock = MachineLock(host.layout.lock) else {
             return
@@ -63,7 +63,8 @@ struct MaintenanceDaemon {
     }
 
     private func renewCertificates() async throws(MachineFailure) {
-        // etcd and the agent detect new files, but PostgreSQL needs a reload. The marker outlasts a failure of this process.
+        // etcd and the agent detect new files, but PostgreSQL needs a reload. The marker keeps that pending if this
+        // process fails.
         let marker = FilePath(EtcdReport.path(scope: machine.scope)).parent.appending("reload-pending")
         if try certificates.isRenewalDue() {
             if machine.role != .witness || CertificateAuthority(host: host).hasKey {
@@ -128,7 +129,7 @@ struct MaintenanceDaemon {
         if let done = try await EtcdUpkeep(admin: admin, host: host).carryOut(chore, condition) { log.info("\(done)") }
     }
 
-    /// The installed version, when a package has replaced the file that the running etcd was started from.
+    /// Returns the installed etcd version if a package has replaced the binary of the running process.
     private mutating func replacedProgram() async -> String? {
         if etcdProcess.flatMap({ ProcessTable.entry($0) })?.name != "etcd" {
             etcdProcess = try? await host.services.mainProcess(of: Services.etcd)
@@ -149,7 +150,7 @@ struct MaintenanceDaemon {
         write(report.json.text() + "\n", to: FilePath(EtcdReport.path(scope: machine.scope)))
     }
 
-    /// `survey` is nil if no etcd member responds.
+    /// Writes the metrics file. The etcd status is nil if no member responds.
     private func publishMetrics(_ survey: EtcdSurvey?, _ statuses: [String: NodeStatus] = [:]) {
         var metrics = MaintenanceMetrics(
             node: machine, at: host.time.wallTime, failingJobs: failures.count,

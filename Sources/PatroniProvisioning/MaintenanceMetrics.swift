@@ -7,9 +7,10 @@ struct MaintenanceMetrics: Sendable {
     let node: MachineRecord
     var at: WallTime
     var failingJobs = 0
-    /// By node name. A witness has no agent, so the other nodes report its expiry.
+    /// The certificate expiry of each node, keyed by name. A witness has no agent, so the other nodes report its
+    /// expiry.
     var certificateExpiry: [String: WallTime] = [:]
-    /// Nil with an external DCS.
+    /// The number of etcd voters, or nil with an external DCS.
     var voters: (total: Int, healthy: Int)?
 
     var text: String {

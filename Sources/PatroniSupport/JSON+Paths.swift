@@ -1,4 +1,4 @@
-// Values inside of tables inside of tables.
+// Reads and writes values in nested JSON objects by key path.
 
 extension JSONObject {
     package func value(at path: ArraySlice<String>) -> JSON? {
@@ -6,7 +6,7 @@ extension JSONObject {
         return path.count == 1 ? self[key] : self[key]?.object?.value(at: path.dropFirst())
     }
 
-    /// All values that are no tables with entries, in their order, each with its keys joined by dots.
+    /// All values other than non-empty objects, in order, each with its dot-separated key path.
     package var leaves: [(path: String, value: JSON)] {
         pairs.flatMap { key, value -> [(path: String, value: JSON)] in
             guard let inner = value.object, !inner.isEmpty else { return [(key, value)] }
@@ -14,7 +14,7 @@ extension JSONObject {
         }
     }
 
-    /// Nil removes; emptied tables disappear with it.
+    /// Sets the value at `path`. Nil removes it, together with any parent objects that become empty.
     package mutating func set(_ value: JSON?, at path: ArraySlice<String>) {
         guard let key = path.first else { return }
         if path.count == 1 {
@@ -23,7 +23,7 @@ extension JSONObject {
         }
         var inner = self[key]?.object ?? JSONObject()
         inner.set(value, at: path.dropFirst())
-        // Not `inner.isEmpty ? nil : …`: that nil would be a JSON null.
+        // A plain `nil` in this expression would become a JSON null.
         self[key] = inner.isEmpty ? .none : .some(.object(inner))
     }
 }

@@ -1,6 +1,6 @@
-// Reads JSON from any source: bounded depth, exact offsets in errors, never a trap.
+// A JSON parser for untrusted input. It limits nesting depth, reports exact error offsets and never traps.
 
-/// Why a text is not JSON.
+/// A JSON syntax error.
 package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Byte offset of the problem.
     package let offset: Int
@@ -9,10 +9,10 @@ package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 extension JSON {
-    /// How deep arrays and objects may nest; deeper input is refused instead of exhausting the stack.
+    /// The maximum nesting depth of arrays and objects. Deeper input is rejected so that it cannot exhaust the stack.
     package static let maximumDepth = 64
 
-    /// Parses one document; anything but white space behind it is an error.
+    /// Parses one document. Anything but whitespace after it is an error.
     package static func parse(_ text: String) throws(JSONError) -> JSON {
         try parse(Array(text.utf8))
     }
@@ -121,7 +121,7 @@ private struct JSONReader {
         throw error(text.isEmpty ? "unexpected character" : "bad number")
     }
 
-    /// Nearly all numbers are short and whole. Nil: read it the long way, from where it begins.
+    /// The fast path for short non-negative integers. For any other number it resets the position and returns nil.
     private mutating func plainNumber() -> Int64? {
         let start = position
         var value: Int64 = 0
@@ -142,7 +142,7 @@ private struct JSONReader {
     mutating func string() throws(JSONError) -> String {
         position += 1
         let start = position
-        // Nearly all texts are what stands between the quotes.
+        // Take the fast path for the part of the string that has no escapes.
         while let byte = current, byte >= 0x20, byte != UInt8(ascii: "\\"), byte != UInt8(ascii: "\"") { position += 1 }
         var out = Array(bytes[start..<position])
         while let byte = current {

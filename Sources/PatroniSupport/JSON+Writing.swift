@@ -1,14 +1,14 @@
-// Writes JSON byte for byte as Patroni's Python does, so that members of both kinds compare equal.
+// Serializes JSON byte for byte as Patroni's Python does, so that values from both implementations compare equal.
 
 extension JSON {
     package enum Style: Sendable {
-        /// No blanks: what stands in the configuration store.
+        /// No whitespace, as stored in the DCS.
         case compact
-        /// A blank behind every comma and colon: what the REST API answers (API-018).
+        /// A space after every comma and colon, as returned by the REST API (API-018).
         case spaced
     }
 
-    /// The text of this value, ASCII only: everything else is escaped.
+    /// Serializes the value. All non-ASCII characters are escaped.
     package func text(_ style: Style = .compact) -> String {
         var out = ""
         write(to: &out, style)
@@ -67,7 +67,7 @@ extension JSONObject {
     }
 }
 
-/// Stored inside Codable values (flight record) as its text, so that order survives any coder.
+/// Inside `Codable` values such as flight records, JSON is stored as text, so that every coder preserves the key order.
 extension JSON: Codable {
     package init(from decoder: any Decoder) throws {
         let text = try decoder.singleValueContainer().decode(String.self)

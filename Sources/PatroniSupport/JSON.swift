@@ -1,4 +1,4 @@
-// A JSON value that keeps the order of its keys, because members of a cluster compare what they read as text.
+// A JSON value that preserves key order, because cluster members compare values as text.
 
 /// A JSON document or a part of one.
 package enum JSON: Sendable, Hashable {
@@ -14,14 +14,14 @@ package enum JSON: Sendable, Hashable {
 /// An object with its keys in the order in which they were written.
 package struct JSONObject: Sendable, Hashable {
     package private(set) var pairs: [(key: String, value: JSON)] = []
-    /// Where each key stands; empty in a small object, where a linear search is quicker than a hash.
+    /// The index of each key. It is empty for small objects, where a linear search is faster than hashing.
     private var places: [String: Int] = [:]
 
     private static let small = 16
 
     package init() {}
 
-    /// Later pairs replace earlier ones of the same key, as Patroni's reader does.
+    /// Creates an object. A later pair replaces an earlier one with the same key, as in Patroni.
     package init(_ pairs: some Sequence<(String, JSON)>) {
         for (key, value) in pairs { self[key] = value }
     }
@@ -62,7 +62,7 @@ package struct JSONObject: Sendable, Hashable {
         guard left.count == right.count else { return false }
         for place in left.pairs.indices {
             let (key, value) = left.pairs[place]
-            // Nearly always in the same order.
+            // The keys are almost always in the same order, so try the same position first.
             if right.pairs[place].key == key ? right.pairs[place].value != value : right[key] != value { return false }
         }
         return true
@@ -99,7 +99,7 @@ extension JSON: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, Express
 }
 
 extension JSON {
-    /// A string, or null.
+    /// Creates a string value, or null if `text` is nil.
     package init(_ text: String?) { self = text.map(JSON.string) ?? .null }
 
     package var object: JSONObject? { if case .object(let value) = self { value } else { nil } }
@@ -108,7 +108,7 @@ extension JSON {
     package var bool: Bool? { if case .bool(let value) = self { value } else { nil } }
     package var isNull: Bool { self == .null }
 
-    /// A whole number; a floating point number counts when it is whole.
+    /// The value as an integer. A floating-point number is accepted if it has no fractional part.
     package var int: Int64? {
         switch self {
         case .int(let value): value

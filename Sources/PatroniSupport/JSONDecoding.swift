@@ -1,6 +1,6 @@
-// Codable values from our own JSON. Foreign input: whatever it says, this answers with a value or an error.
+// Decodes `Codable` values from ``JSON``. The input is untrusted, so any input produces either a value or an error.
 
-/// A value whose fields all have defaults. A record that was written before a field existed is read with its default.
+/// A type with a default for every field. A field that is missing from an older record is decoded as its default.
 package protocol HasDefaults: Codable {
     static var blank: Self { get }
 }
@@ -18,7 +18,7 @@ extension JSON {
     }
 }
 
-/// A record that can't be read: what is wrong with it.
+/// The reason why a record cannot be read.
 package struct RecordError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }
@@ -70,7 +70,7 @@ private struct TreeDecoder: Decoder {
         }
     }
 
-    /// The same JSON with defaults for the fields it lacks; nil when it lacks none.
+    /// Returns a decoder for the same JSON with defaults for the missing fields, or nil if none are missing.
     private func filled(from type: any HasDefaults.Type) throws -> TreeDecoder? {
         guard var object = json.object, let blank = try JSON(encoding: type.blank).object else { return nil }
         let missing = blank.pairs.filter { object[$0.key] == nil }
@@ -100,7 +100,7 @@ private struct TreeDecoder: Decoder {
     func singleValueContainer() -> any SingleValueDecodingContainer { self }
 }
 
-/// Booleans, texts and numbers end up here, wherever they stand: they decode themselves from a single value.
+/// All booleans, strings and numbers are decoded here, because they always use a single value container.
 extension TreeDecoder: SingleValueDecodingContainer {
     func decodeNil() -> Bool { json.isNull }
     func decode(_ type: Bool.Type) throws -> Bool {
@@ -120,7 +120,7 @@ extension TreeDecoder: SingleValueDecodingContainer {
     }
     func decode(_ type: Float.Type) throws -> Float { Float(try decode(Double.self)) }
     func decode<Number: FixedWidthInteger & Decodable>(_ type: Number.Type) throws -> Number {
-        // A number that doesn't fit into 64 bits with a sign was written as text.
+        // A number that does not fit into an `Int64` is stored as a string.
         guard let number = json.int.flatMap(Number.init(exactly:)) ?? json.string.flatMap({ Number($0) }) else {
             throw mismatch("a whole number")
         }

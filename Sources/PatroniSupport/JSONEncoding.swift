@@ -1,4 +1,4 @@
-// Any Codable value as our own JSON: the core writes its records itself, without a library.
+// Encodes `Codable` values as ``JSON``, so that flight records can be written without an external library.
 
 extension JSON {
     /// The value as JSON, its fields in the order in which they are declared.
@@ -10,7 +10,8 @@ extension JSON {
 
     private static let year10000: Int64 = 253_402_300_800_000_000
 
-    /// Times as people read them; everything else as Swift writes it. ``JSON/decoded(_:)`` understands both.
+    /// Returns the special encoding of time and JSON values, or nil for types that use their `Codable` encoding.
+    /// ``JSON/decoded(_:)`` accepts both.
     fileprivate static func readable(_ value: some Encodable) -> JSON? {
         switch value {
         case let json as JSON: json
@@ -24,16 +25,17 @@ extension JSON {
     }
 }
 
-/// Collections whose elements may come in another order in an equal value.
+/// A collection whose element order can differ between equal values.
 private protocol Unordered {
-    /// How many places in a list belong together: a dictionary whose keys are no texts is a list of keys and values.
+    /// The number of array items per element. A dictionary with non-string keys is encoded as alternating keys and
+    /// values.
     var stride: Int { get }
 }
 
 extension Dictionary: Unordered { fileprivate var stride: Int { 2 } }
 extension Set: Unordered { fileprivate var stride: Int { 1 } }
 
-/// A place in the tree that is being written; containers of one value share it.
+/// A node of the tree that is being encoded. All containers for one value share the same node.
 private final class EncodingNode {
     private enum Content {
         case nothing
@@ -62,7 +64,7 @@ private final class EncodingNode {
         }
     }
 
-    /// The same value is always written the same way.
+    /// Sorts the elements, so that equal values always have the same encoding.
     private func sort(by stride: Int) {
         switch content {
         case .nothing, .value: break
@@ -146,14 +148,14 @@ private struct ListWriter: UnkeyedEncodingContainer {
     func superEncoder() -> any Encoder { TreeEncoder(node: node.next()) }
 }
 
-/// Booleans, texts and numbers end up here, wherever they stand: they encode themselves as a single value.
+/// All booleans, strings and numbers are encoded here, because they always use a single value container.
 extension TreeEncoder: SingleValueEncodingContainer {
     func encodeNil() { node.set(.null) }
     func encode(_ value: Bool) { node.set(.bool(value)) }
     func encode(_ value: String) { node.set(.string(value)) }
     func encode(_ value: Double) { node.set(.double(value)) }
     func encode(_ value: Float) { node.set(.double(Double(value))) }
-    /// A number that doesn't fit into 64 bits with a sign is written as text.
+    /// A number that does not fit into an `Int64` is encoded as a string.
     func encode<Number: FixedWidthInteger & Encodable>(_ value: Number) {
         node.set(Int64(exactly: value).map(JSON.int) ?? .string(String(value)))
     }

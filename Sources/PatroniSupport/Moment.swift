@@ -1,6 +1,6 @@
-// Time as values. The core never reads a clock; it is handed one of these.
+// Monotonic time as a value. The decision logic never reads a clock, and receives the time as a parameter.
 
-/// A point of the machine's monotonic clock that counts suspended time (`CLOCK_BOOTTIME`).
+/// An instant on the host's monotonic clock that includes time spent in suspend (`CLOCK_BOOTTIME`).
 package struct Moment: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     package let nanoseconds: Int64
 
@@ -22,11 +22,11 @@ package struct Moment: Sendable, Hashable, Comparable, Codable, CustomStringConv
 }
 
 extension Duration {
-    /// Whole nanoseconds; more than 292 years are clamped.
+    /// The duration in whole nanoseconds. Durations of more than 292 years are clamped.
     package var inNanoseconds: Int64 {
         let size = attoseconds.magnitude
         let (high, low) = (UInt64(size >> 64), UInt64(truncatingIfNeeded: size))
-        // One division of the processor's; Int128 has none.
+        // This uses a single CPU division instruction, which `Int128` division does not.
         guard high < 500_000_000 else { return attoseconds < 0 ? .min / 4 : .max / 4 }
         let found = Int64(UInt64(1_000_000_000).dividingFullWidth((high, low)).quotient)
         return attoseconds < 0 ? -found : found

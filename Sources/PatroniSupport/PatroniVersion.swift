@@ -1,20 +1,21 @@
-// The versions of this program: the one that it stands in for, and its own.
+// The Patroni version that patroni-swift is compatible with, and its own version.
 
 package enum PatroniVersion {
-    /// The Patroni release whose behaviour, keys and JSON this program keeps; what members publish and tools compare.
+    /// The Patroni release whose behaviour, keys and JSON patroni-swift reproduces. Members publish this version, and
+    /// tools compare it.
     package static let text = "4.1.5"
 }
 
-/// What this program is besides: `patroni-swift 4.1.5+634, commit 014787d`.
+/// The version of patroni-swift itself, such as `patroni-swift 4.1.5+634, commit 014787d`.
 package struct ProgramVersion: Sendable, Hashable, CustomStringConvertible {
     package static let name = "patroni-swift"
 
-    /// As the packages have it: Patroni's version and how many commits there were.
+    /// The package version: the Patroni version followed by the number of commits.
     package let number: String
-    /// Nil when the build wasn't told.
+    /// The commit hash, or nil if the build did not provide one.
     package let commit: String?
 
-    /// `build`: `634.014787d`, or nothing.
+    /// Parses a build identifier such as `634.014787d`, which can be empty.
     package init(build: String) {
         let parts = build.split(separator: ".")
         number = PatroniVersion.text + (parts.first.map { "+\($0)" } ?? "")
@@ -29,7 +30,7 @@ package struct ProgramVersion: Sendable, Hashable, CustomStringConvertible {
         return .object(fields)
     }
 
-    /// As another member tells it; nil when that is Patroni itself.
+    /// Parses the version that another member reports. Returns nil if that member runs Patroni.
     package init?(_ json: JSON?) {
         guard json?["name"]?.string == Self.name, let number = json?["version"]?.string else { return nil }
         self.number = number

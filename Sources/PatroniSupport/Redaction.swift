@@ -1,11 +1,12 @@
-// Nothing secret gets into a record: not from the store, not from an address, not from an error's text.
+// Removes secrets from flight records, including those in DCS values, URLs and error messages.
 
-/// Takes secrets out of what is about to be written down. Doing it twice changes nothing, and no rule reads what is removed,
-/// so a record gives the same decisions as the original.
+/// Redacts values before they are recorded. Redaction is idempotent, and no rule reads the removed parts, so a record
+/// produces the same decisions as the original.
 package enum Redaction {
     static let mark = "***"
 
-    /// Every text of a tree without passwords, and no value of a field whose name promises a secret.
+    /// Removes passwords from every string in the tree, and replaces the value of every field whose name indicates a
+    /// secret.
     package static func tree(_ json: JSON) -> JSON {
         switch json {
         case .string(let text): .string(self.text(text))
@@ -27,7 +28,7 @@ package enum Redaction {
         return secretWords.contains { key.contains($0) } || key.hasSuffix("command")
     }
 
-    /// `scheme://user:word@host` without user and word, `password=word` without the word.
+    /// Removes the credentials from `scheme://user:password@host`, and masks the value in `password=value`.
     package static func text(_ text: String) -> String {
         let isHarmless = !text.utf8.contains { $0 == UInt8(ascii: "=") || $0 == UInt8(ascii: "@") }
         return isHarmless ? text : withoutWords(withoutUsers(text))
@@ -42,7 +43,7 @@ package enum Redaction {
             out += rest[..<mark.upperBound]
             rest = rest[mark.upperBound...]
             let authority = rest.prefix { !" /?#'\"".unicodeScalars.contains($0) }
-            // A password may hold an unescaped slash: everything before the last @ of the word is removed.
+            // A password can contain an unescaped slash, so everything before the last `@` in the word is removed.
             let word = rest.prefix { !" '\"".unicodeScalars.contains($0) }
             if let at = authority.lastIndex(of: "@") ?? word.lastIndex(of: "@") {
                 rest = rest[word.index(after: at)...]

@@ -1,6 +1,7 @@
-// When something is to happen, as the person who planned it wrote it.
+// The time of a scheduled operation, in the time zone in which it was entered.
 
-/// A point in time with the zone in which it was given: people know their appointments only so (DCS-036, API-100).
+/// An instant together with its original UTC offset, so that operators recognize the time that they entered (DCS-036,
+/// API-100).
 package struct ScheduledTime: Sendable, Hashable {
     package var time: WallTime
     /// Seconds east of UTC.
@@ -11,19 +12,19 @@ package struct ScheduledTime: Sendable, Hashable {
         self.offset = offset
     }
 
-    /// Nil when the text is no date, or has no zone, without which the moment is unknown.
+    /// Returns nil if the text is not a date or has no time zone.
     package init?(_ text: String) {
         guard let found = TimeText(text), found.hasZone else { return nil }
         self.init(WallTime(found.parts), offset: found.parts.offset)
     }
 
-    /// `2026-11-21T10:00:00+01:00`.
+    /// The time in ISO 8601 format, such as `2026-11-21T10:00:00+01:00`.
     package var iso: String { time.iso8601(offset: offset) }
-    /// The same with a blank, as it is shown in questions about restarts.
+    /// The ISO format with a space as separator, as shown in restart prompts.
     package var shown: String { time.iso8601(offset: offset, separator: " ") }
 }
 
-/// In records it is one text, as a ``WallTime`` is.
+/// Flight records store the value as a single string, like a ``WallTime``.
 extension ScheduledTime: Codable {
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()

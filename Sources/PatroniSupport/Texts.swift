@@ -1,4 +1,4 @@
-// Small steps with texts that several modules need, and that the standard library lacks.
+// String and collection helpers that several modules need and that the standard library lacks.
 
 extension BinaryInteger {
     /// The number with leading zeros up to `width` digits.
@@ -9,14 +9,14 @@ extension BinaryInteger {
 }
 
 extension BidirectionalCollection {
-    /// As `drop(while:)`, from the other end.
+    /// Like `drop(while:)`, but removes elements from the end.
     package func dropLast(while isDropped: (Element) -> Bool) -> SubSequence {
         self[..<(lastIndex { !isDropped($0) }.map(index(after:)) ?? startIndex)]
     }
 }
 
 extension String {
-    /// For the path of a URL, in which a slash stays, or for its query.
+    /// Percent-encodes the string. Keep slashes for a URL path, and encode them for a query.
     package func urlEscaped(keepingSlashes: Bool = true) -> String {
         var out = ""
         for byte in utf8 {

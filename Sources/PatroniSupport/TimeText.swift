@@ -1,13 +1,14 @@
-// Dates and times as programs and people write them: ISO 8601, RFC 2822, what `date` prints, `18 May 2033` (CTL-104, API-144).
+// Parses dates and times in common formats: ISO 8601, RFC 2822, the output of `date`, and `18 May 2033` (CTL-104,
+// API-144).
 
-/// A text's date and time of day. What can be read in two ways, or leaves out a part of the date, is not guessed: a
-/// switchover may depend on it.
+/// A date and time parsed from text. Ambiguous or incomplete dates are rejected instead of guessed, because a
+/// switchover might depend on them.
 package struct TimeText: Sendable, Hashable {
-    /// The offset means nothing without a zone.
+    /// The parsed fields. Their offset is meaningful only if `hasZone` is true.
     package let parts: CalendarParts
     package let hasZone: Bool
 
-    /// `today`: the date that a time of day alone is meant for; nil: there has to be a date.
+    /// Parses `text`. A time without a date refers to `today`. If `today` is nil, a date is required.
     package init?(_ text: String, today: CalendarParts? = nil) {
         var reader = Reader(text)
         guard reader.readAll(), let date = reader.date(today) else { return nil }
@@ -19,7 +20,7 @@ package struct TimeText: Sendable, Hashable {
     }
 }
 
-/// Goes over the text once, from left to right.
+/// A single-pass parser over the tokens of the text.
 private struct Reader {
     struct Clock { var hour = 0, minute = 0, second = 0, microsecond = 0 }
 
@@ -27,7 +28,7 @@ private struct Reader {
         "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
         "december",
     ]
-    /// From the day on which the calendar's count begins.
+    /// The weekdays, starting with that of 1970-01-01.
     private static let weekdays = ["thursday", "friday", "saturday", "sunday", "monday", "tuesday", "wednesday"]
 
     private var tokens: ArraySlice<Token>
@@ -38,7 +39,7 @@ private struct Reader {
 
     init(_ text: String) { tokens = Token.all(in: text)[...] }
 
-    /// False: there is something that is no part of a time, or that stands where it can't.
+    /// Parses all tokens. Returns false if a token is unknown or misplaced.
     mutating func readAll() -> Bool {
         while let token = tokens.popFirst() {
             let isUnderstood =
@@ -61,7 +62,7 @@ private struct Reader {
         guard let year, let month, let day, (1...12).contains(month), (1...31).contains(day) else { return nil }
         let days = WallTime.days(year: year, month: month, day: day)
         guard WallTime.civil(fromDays: days).day == day else { return nil }
-        // A wrong weekday means that the text is about another day, and it is unknown which.
+        // If the weekday does not match the date, the intended day is ambiguous.
         if let weekday, days.flooredDivision(by: 7).remainder != Int64(weekday) { return nil }
         return (year, month, day)
     }
@@ -80,7 +81,7 @@ private struct Reader {
         return value
     }
 
-    // MARK: numbers
+    // MARK: Numbers
 
     private mutating func readNumber(_ value: Int, _ digits: Int) -> Bool {
         if clock == nil, digits <= 2, take(UInt8(ascii: ":")) { return readClock(hour: value) }
@@ -97,8 +98,8 @@ private struct Reader {
         return true
     }
 
-    /// `2033-05-18`, or with the year behind: then day and month are told apart only where one is larger than 12. Nil when
-    /// there are no three numbers.
+    /// Reads a date such as `2033-05-18`. If the year comes last, the day and month must be equal or one must be
+    /// greater than 12. Returns nil if the tokens are not three separated numbers.
     private mutating func readThreeNumbers(_ one: Int, _ digits: Int) -> Bool? {
         let ahead = Array(tokens.prefix(4))
         guard ahead.count == 4, ahead[0] == ahead[2], case .mark(let separator) = ahead[0],
@@ -115,7 +116,7 @@ private struct Reader {
         return true
     }
 
-    /// `20330518`, `203305181000`, `20330518100030`.
+    /// Reads a date without separators, such as `20330518`, `203305181000` or `20330518100030`.
     private mutating func readPlainDate(_ value: Int, _ digits: Int) -> Bool {
         let scale = [8: 1, 12: 10_000, 14: 1_000_000]
         guard let scale = scale[digits] else { return false }
@@ -124,7 +125,7 @@ private struct Reader {
         return digits == 8 || readPlainClock(value % scale, digits - 8)
     }
 
-    // MARK: the time of day
+    // MARK: Time of day
 
     private mutating func readClock(hour: Int) -> Bool {
         guard let minute = takeTwoDigits() else { return false }
@@ -133,7 +134,7 @@ private struct Reader {
         return set(hour, minute, second)
     }
 
-    /// `10`, `1000`, `100030`.
+    /// Reads a time without separators, such as `10`, `1000` or `100030`.
     private mutating func readPlainClock(_ value: Int, _ digits: Int) -> Bool {
         switch digits {
         case 2: set(value, 0)
@@ -143,7 +144,7 @@ private struct Reader {
         }
     }
 
-    /// Behind a second there may be its fraction.
+    /// Sets the time of day, and reads a fraction if one follows the seconds.
     private mutating func set(_ hour: Int, _ minute: Int, _ second: Int? = nil) -> Bool {
         guard hour < 24, minute < 60, second ?? 0 < 60 else { return false }
         var found = Clock(hour: hour, minute: minute, second: second ?? 0)
@@ -158,21 +159,21 @@ private struct Reader {
         return true
     }
 
-    /// `AM` or `PM`.
+    /// Applies an `AM` or `PM` suffix.
     private mutating func setHalf(isLater: Bool) -> Bool {
         guard let hour = clock?.hour, (1...12).contains(hour) else { return false }
         clock?.hour = hour % 12 + (isLater ? 12 : 0)
         return true
     }
 
-    // MARK: words and marks
+    // MARK: Words and punctuation
 
     private mutating func readWord(_ word: String) -> Bool {
         switch word {
         case "t": return hasDate && clock == nil && tokens.first?.isNumber == true
         case "am", "pm": return setHalf(isLater: word == "pm")
         case "z", "utc", "gmt":
-            // `UTC+3` is three hours ahead of UTC for some and behind it for others.
+            // `UTC+3` is rejected, because conventions disagree on whether it is ahead of UTC or behind it.
             let isSigned = tokens.first == .mark(UInt8(ascii: "+")) || tokens.first == .mark(UInt8(ascii: "-"))
             guard clock != nil, offset == nil, !isSigned else { return false }
             offset = 0
@@ -190,7 +191,7 @@ private struct Reader {
         return true
     }
 
-    /// Whole names, and their first three letters.
+    /// Matches a full name or its three-letter abbreviation.
     private static func index(of word: String, in names: [String]) -> Int? {
         names.firstIndex { $0 == word || $0.prefix(3) == word || word == "sept" && $0 == "september" }
     }
@@ -201,12 +202,12 @@ private struct Reader {
         case UInt8(ascii: "+"),
             UInt8(ascii: "-") where clock != nil:
             return readZone(isWest: mark == UInt8(ascii: "-"))
-        // Between the parts of a date, one of which is a name.
+        // These separate the parts of a date that contains a month name.
         case UInt8(ascii: "-"), UInt8(ascii: "/"): return !hasDate && clock == nil
         case UInt8(ascii: "."):
             if case .word = last { return true }
             return !hasDate && clock == nil
-        // `+0000 (UTC)`, as mail has it.
+        // Skip a comment after the offset, as in the email format `+0000 (UTC)`.
         case UInt8(ascii: "(") where offset != nil:
             while let token = tokens.popFirst() { if token == .mark(UInt8(ascii: ")")) { return true } }
             return false
@@ -214,7 +215,7 @@ private struct Reader {
         }
     }
 
-    /// `+02`, `+0200`, `+02:00`.
+    /// Reads a UTC offset such as `+02`, `+0200` or `+02:00`.
     private mutating func readZone(isWest: Bool) -> Bool {
         guard clock != nil, offset == nil, case .number(let value, let digits)? = tokens.popFirst() else {
             return false
@@ -236,7 +237,7 @@ private struct Reader {
 
 private enum Token: Equatable {
     case number(Int, digits: Int)
-    /// In small letters.
+    /// A word, converted to lowercase.
     case word(String)
     case mark(UInt8)
     case blank
@@ -249,7 +250,7 @@ private enum Token: Equatable {
             let isLetter = (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
             switch (byte, tokens.last) {
             case (UInt8(ascii: "0")...UInt8(ascii: "9"), .number(let value, let digits)):
-                // No more fit into an Int; no part of a time is as long.
+                // More digits would overflow an `Int`, and no valid field is that long.
                 if digits == 18 { continue }
                 tokens[tokens.count - 1] = .number(value * 10 + Int(byte & 15), digits: digits + 1)
             case (UInt8(ascii: "0")...UInt8(ascii: "9"), _): tokens.append(.number(Int(byte & 15), digits: 1))

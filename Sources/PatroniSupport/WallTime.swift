@@ -1,6 +1,6 @@
-// Calendar time, for schedules and for people. Never used for leases.
+// Wall-clock time, for schedules and display. It is never used for leases.
 
-/// A point of the calendar clock, to the microsecond.
+/// An instant on the wall clock, with microsecond precision.
 package struct WallTime: Sendable, Hashable, Comparable, Codable {
     /// Microseconds since 1970-01-01 00:00:00 UTC.
     package let microseconds: Int64
@@ -27,7 +27,7 @@ package struct WallTime: Sendable, Hashable, Comparable, Codable {
     package var secondsSince1970: Int64 { microseconds.flooredDivision(by: 1_000_000).quotient }
 }
 
-/// The parts of a date in some zone.
+/// The components of a date and time at a particular UTC offset.
 package struct CalendarParts: Sendable, Hashable {
     package var year, month, day, hour, minute, second, microsecond: Int
     /// Seconds east of UTC.
@@ -52,7 +52,8 @@ extension WallTime {
         self.init(microseconds: seconds * 1_000_000 + Int64(parts.microsecond))
     }
 
-    /// ISO 8601 as Python writes it: `2026-11-21T05:00:00.123456+00:00`, no fraction when it is zero.
+    /// Formats the time in ISO 8601 as Python does, such as `2026-11-21T05:00:00.123456+00:00`. A zero fraction is
+    /// omitted.
     package func iso8601(offset: Int = 0, separator: Character = "T") -> String {
         let parts = parts(offset: offset)
         var text = "\(parts.year.padded(4))-\(parts.month.padded(2))-\(parts.day.padded(2))"
@@ -63,7 +64,8 @@ extension WallTime {
         return text + (offset < 0 ? "-" : "+") + (zone / 3600).padded(2) + ":" + (zone % 3600 / 60).padded(2)
     }
 
-    // Days from civil and back: Howard Hinnant's algorithms, exact for all of the Gregorian calendar.
+    // This function and its inverse use Howard Hinnant's civil date algorithms, which are exact for the whole Gregorian
+    // calendar.
     static func days(year: Int, month: Int, day: Int) -> Int64 {
         let y = Int64(month <= 2 ? year - 1 : year)
         let era = y.flooredDivision(by: 400).quotient
@@ -86,21 +88,21 @@ extension WallTime {
     }
 }
 
-/// A date as typed: with or without a zone.
+/// A parsed date, with or without a time zone.
 package enum ParsedTime: Sendable, Hashable {
     case absolute(WallTime)
-    /// No zone was given; the parts' offset is meaningless.
+    /// No time zone was given, so the offset in the components is meaningless.
     case local(CalendarParts)
 }
 
 extension WallTime {
-    /// Reads what ``TimeText`` reads; nil when the text is no date.
+    /// Parses any format that ``ParsedDateTime`` supports. Returns nil if the text is not a date.
     package static func parse(_ text: String) -> ParsedTime? {
         guard let found = TimeText(text) else { return nil }
         return found.hasZone ? .absolute(WallTime(found.parts)) : .local(found.parts)
     }
 
-    /// Nil: the text is no time, or one without a zone.
+    /// Returns nil if the text is not a time or has no time zone.
     package init?(text: String) {
         guard case .absolute(let time)? = Self.parse(text) else { return nil }
         self = time

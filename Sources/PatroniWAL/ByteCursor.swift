@@ -1,11 +1,11 @@
-// Reads numbers one after the other. PostgreSQL writes them in the machine's own order, which is little-endian wherever this
-// program runs.
+// Reads integers sequentially from a byte buffer. PostgreSQL uses the host's byte order, which is little-endian on all
+// supported platforms.
 
 @usableFromInline package struct ByteCursor {
     @usableFromInline package let bytes: [UInt8]
     @usableFromInline package private(set) var position: Int
     package let end: Int
-    /// More was asked for than there is; zeros were given.
+    /// Whether a read went past the end. Such a read returns zero.
     package private(set) var isShort = false
 
     package init(_ bytes: [UInt8], _ range: Range<Int>? = nil) {
@@ -32,7 +32,7 @@
         position += count
     }
 
-    /// The next bytes as a range.
+    /// Consumes `count` bytes and returns their range.
     package mutating func take(_ count: Int) -> Range<Int> {
         let start = position
         skip(count)

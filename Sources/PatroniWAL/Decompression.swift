@@ -1,7 +1,8 @@
-// The two ways in which PostgreSQL compresses large values.
+// Decompresses pglz and LZ4, the two methods that PostgreSQL uses for large values.
 
 package enum Decompression {
-    /// PostgreSQL's own: a byte tells for each of the eight items behind it whether that is a byte or a repetition.
+    /// Decompresses pglz. Each control byte specifies whether each of the next eight items is a literal byte or a
+    /// back-reference.
     package static func pglz(_ input: ArraySlice<UInt8>, size: Int) -> [UInt8]? {
         var input = input
         var output: [UInt8] = []
@@ -26,7 +27,7 @@ package enum Decompression {
         return output.count == size ? output : nil
     }
 
-    /// A block as LZ4 makes it: literal bytes and repetitions in turn.
+    /// Decompresses an LZ4 block, in which literals and back-references alternate.
     package static func lz4(_ input: ArraySlice<UInt8>, size: Int) -> [UInt8]? {
         var input = input
         var output: [UInt8] = []
@@ -46,7 +47,7 @@ package enum Decompression {
             }
             output += input.prefix(literal)
             input = input.dropFirst(literal)
-            // The last item is bytes alone.
+            // The last sequence contains only literals.
             guard let low = input.popFirst() else { break }
             guard let high = input.popFirst(), let match = length(token & 0x0F) else { return nil }
             guard repeated(match + 4, from: Int(low) | Int(high) << 8, in: &output, size) else { return nil }
@@ -54,7 +55,7 @@ package enum Decompression {
         return output.count == size ? output : nil
     }
 
-    /// The repetition may reach into what it adds.
+    /// Appends a back-reference, which can overlap the bytes that it appends. Returns false if the offset is invalid.
     private static func repeated(_ length: Int, from offset: Int, in output: inout [UInt8], _ size: Int) -> Bool {
         guard offset > 0, offset <= output.count else { return false }
         for _ in 0..<min(length, size - output.count) { output.append(output[output.count - offset]) }

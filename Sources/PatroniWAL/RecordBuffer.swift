@@ -1,12 +1,12 @@
-// Collects one WAL record from its parts and verifies its checksum.
+// Assembles one WAL record from its parts and verifies its checksum.
 
 import PatroniClusterModel
 
-/// Memory use does not depend on what users write: only a logical decoding message can make a record outside the transaction
-/// manager larger than ``retainedLimit``, and the rest of such a record is verified but not retained.
+/// A buffer whose memory use does not depend on user data. Except for transaction records, only a logical decoding
+/// message can exceed ``retainedLimit``. The rest of such a message is verified but not retained.
 struct RecordBuffer {
     private static let retainedLimit = 4 << 20
-    /// `XLogRecordMaxSize`.
+    /// PostgreSQL's `XLogRecordMaxSize`.
     private static let maximumLength = 1020 << 20
     private static let managerOffset = 17
     private static let checksumOffset = 20
@@ -17,7 +17,7 @@ struct RecordBuffer {
     /// The number of bytes that have not been appended yet.
     private(set) var missing: Int
 
-    /// Fails if no record can have this length.
+    /// Returns nil if `length` is not a valid record length.
     init?(length: Int) {
         guard (WALRecord.headerSize...Self.maximumLength).contains(length) else { return nil }
         (self.length, missing) = (length, length)

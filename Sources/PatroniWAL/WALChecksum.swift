@@ -1,18 +1,18 @@
-// The checksum of WAL records and of pg_control: Castagnoli's polynomial, reflected, eight bytes at a time.
+// CRC-32C, the checksum of WAL records and pg_control, computed eight bytes at a time.
 
 package struct WALChecksum {
     private var state = ~UInt32(0)
 
     var value: UInt32 { ~state }
 
-    /// The checksum of the first `count` bytes.
+    /// Returns the checksum of the first `count` bytes.
     package static func of(_ bytes: [UInt8], count: Int) -> UInt32 {
         var sum = WALChecksum()
         sum.add(bytes, 0..<count)
         return sum.value
     }
 
-    /// For each of eight positions what a byte there does to the checksum.
+    /// The slicing-by-8 lookup tables, with 256 entries for each of eight byte positions.
     private static let table: [UInt32] = {
         var table = (0..<256).map { (index: UInt32) -> UInt32 in
             (0..<8).reduce(index) { (value: UInt32, _) -> UInt32 in

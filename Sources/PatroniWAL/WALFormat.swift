@@ -1,4 +1,4 @@
-// What differs between the WAL of PostgreSQL's versions, as far as it is read here.
+// The differences in WAL format between PostgreSQL versions that affect this reader.
 
 import PatroniClusterModel
 
@@ -7,7 +7,7 @@ package struct WALFormat: Sendable, Hashable {
     /// The major version.
     package let version: Int
 
-    /// Each page begins with a number that changes with the format.
+    /// The major version for each `XLOG_PAGE_MAGIC`, the number at the start of every page.
     private static let versions: [UInt16: Int] = [
         0xD106: 13, 0xD10D: 14, 0xD110: 15, 0xD113: 16, 0xD116: 17, 0xD118: 18, 0xD122: 19,
     ]
@@ -19,14 +19,14 @@ package struct WALFormat: Sendable, Hashable {
 
     var pageMark: UInt16 { Self.versions.first { $0.value == version }?.key ?? 0 }
 
-    /// Is a page image with this flag byte compressed?
+    /// Returns whether a page image with this flag byte is compressed.
     func isCompressed(_ imageFlags: UInt8) -> Bool { imageFlags & (version < 15 ? 0x02 : 0x1C) != 0 }
 
     /// The size of an entry in a commit's list of statistics to drop.
     package var droppedStatisticsSize: Int { version < 18 ? 12 : 16 }
 }
 
-/// What the first page of each WAL file says about itself.
+/// The long page header at the start of each WAL segment.
 package struct WALFileHeader: Sendable, Hashable {
     package var format: WALFormat
     package var timeline: Timeline
@@ -36,7 +36,7 @@ package struct WALFileHeader: Sendable, Hashable {
     package var segmentSize: UInt64
     package var pageSize: UInt64
 
-    /// How many bytes ``init(_:)`` needs.
+    /// The number of bytes that ``init(_:)`` requires.
     package static let size = 40
 
     package init(_ bytes: [UInt8]) throws(WALProblem) {
@@ -58,11 +58,11 @@ package struct WALFileHeader: Sendable, Hashable {
     }
 }
 
-/// Why WAL can't be read.
+/// The reason why WAL cannot be read.
 package enum WALProblem: Error, Sendable, Hashable, CustomStringConvertible {
-    /// A version that this program doesn't know, or a modified PostgreSQL.
+    /// The WAL is from an unsupported version or a modified PostgreSQL.
     case unknownFormat(UInt16)
-    /// Empty, encrypted or damaged.
+    /// The file is empty, encrypted or damaged.
     case noWAL
     case missing(LSN)
 

@@ -1,16 +1,17 @@
-// Reads WAL record by record, from pages that may lie in several files, until the first place where there is no valid record.
+// Reads WAL records sequentially across pages and segment files, up to the first invalid record.
 
 import PatroniClusterModel
 
-/// Where the bytes come from.
+/// A source of WAL bytes.
 package protocol WALSource {
-    /// Up to `count` bytes from `position` on; fewer at the end of a file, none where there is none.
+    /// Returns up to `count` bytes starting at `position`. It returns fewer at the end of a file, and none if the file
+    /// is missing.
     func bytes(from position: LSN, count: Int) -> [UInt8]
 }
 
 package struct WALReader {
     package let format: WALFormat
-    /// Where the next record is looked for: after the last one it is the end of the WAL.
+    /// The LSN at which the next record is expected. After the last record, it is the end of the WAL.
     package private(set) var position: LSN
     private let pageSize: UInt64
     private let segmentSize: UInt64
@@ -20,10 +21,10 @@ package struct WALReader {
     private var previous: UInt64?
 
     private static let windowSize = 1 << 20
-    /// Keeps the arithmetic on positions from overflowing. No server writes this much WAL.
+    /// An upper bound that keeps LSN arithmetic from overflowing. No server writes this much WAL.
     private static let maximumPosition = UInt64.max - (1 << 33)
 
-    /// `start`: where a record begins.
+    /// Creates a reader at `start`, which must be the start of a record.
     package init(_ header: WALFileHeader, _ source: any WALSource, from start: LSN) {
         format = header.format
         pageSize = header.pageSize
@@ -32,7 +33,8 @@ package struct WALReader {
         position = start
     }
 
-    /// Begins at the first record that begins at `place` or later; nil: there is none in that file. `place`: where a page begins.
+    /// Creates a reader at the first record at or after the given page boundary. Returns nil if that segment has no
+    /// such record.
     package init?(_ header: WALFileHeader, _ source: any WALSource, firstAfter place: LSN) {
         self.init(header, source, from: place)
         guard place.rawValue < Self.maximumPosition else { return nil }
@@ -46,7 +48,8 @@ package struct WALReader {
         return nil
     }
 
-    /// Returns nil if there is no valid record at ``position``. That is the end of the WAL, or damage: see ``skipGap(before:)``.
+    /// Returns the next record, or nil if there is no valid record at ``position``. That means the end of the WAL or
+    /// damage. See ``skipGap(before:)``.
     package mutating func next() -> WALRecord? {
         var place = position.rawValue
         while true {
@@ -57,7 +60,7 @@ package struct WALReader {
                 guard previous.map({ $0 == record.previous }) ?? true else { return nil }
                 previous = record.start.rawValue
                 place = Self.aligned(place)
-                // The rest of the file stays empty after a switch to the next one.
+                // After a segment switch, the rest of the file is unused.
                 if record.isSwitch { place = (place + segmentSize - 1) / segmentSize * segmentSize }
                 position = LSN(place)
                 return record
@@ -87,7 +90,8 @@ package struct WALReader {
         case invalid
     }
 
-    /// Reads the record at `place` without the page headers inside it, and moves `place` to where reading continues.
+    /// Reads the record at the given LSN, skipping the page headers inside it, and advances the LSN to where reading
+    /// continues.
     private mutating func assemble(at place: inout UInt64) -> Assembly {
         if place % pageSize == 0 {
             guard let page = page(at: place), !page.isContinued else { return .invalid }
@@ -110,7 +114,8 @@ package struct WALReader {
         }
     }
 
-    /// Nil if the remainder of an earlier record fills the page.
+    /// Returns the offset of the first record that starts on the page, or nil if the remainder of an earlier record
+    /// fills it.
     private func firstRecordOffset(in page: Page) -> UInt64? {
         let used = page.length + UInt64(page.isContinued ? page.rest : 0)
         return Self.aligned(used) < pageSize ? Self.aligned(used) : nil
@@ -118,15 +123,16 @@ package struct WALReader {
 
     private struct Page {
         var length: UInt64
-        /// The page begins within a record.
+        /// Whether the page begins with the continuation of a record.
         var isContinued: Bool
-        /// How many bytes of that record are still to come.
+        /// The number of bytes that remain of that record.
         var rest: UInt32
         /// `XLP_FIRST_IS_OVERWRITE_CONTRECORD`: the record that should have continued on this page was never completed.
         var overwritesContinuation: Bool
     }
 
-    /// Nil when no page of this WAL is there: a file that is used again still has its old pages.
+    /// Reads a page header. Returns nil if the page does not belong at this address, because a recycled segment still
+    /// has its old pages.
     private mutating func page(at place: UInt64) -> Page? {
         guard let bytes = read(place, 24) else { return nil }
         var cursor = ByteCursor(bytes)
@@ -140,7 +146,7 @@ package struct WALReader {
             overwritesContinuation: flags & 0x0008 != 0)
     }
 
-    /// Nil when there are fewer bytes. Never crosses the end of a page.
+    /// Reads `count` bytes, or returns nil if fewer are available. The range never crosses a page boundary.
     private mutating func read(_ place: UInt64, _ count: Int) -> [UInt8]? {
         guard place < Self.maximumPosition else { return nil }
         if place < windowStart || place + UInt64(count) > windowStart + UInt64(window.count) {

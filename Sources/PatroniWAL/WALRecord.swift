@@ -1,8 +1,8 @@
-// One record of the WAL: who wrote it, what it changes, and where its data are.
+// Parses a WAL record into its header, block references and data.
 
 import PatroniClusterModel
 
-/// The number of a table's or index's file, and where it lies. VACUUM FULL, TRUNCATE and their like give a table a new one.
+/// The physical identifier of a table's or index's file. Commands such as VACUUM FULL and TRUNCATE assign a new one.
 package struct RelationFile: Sendable, Hashable, Comparable {
     package var tablespace: UInt32
     package var database: UInt32
@@ -18,7 +18,8 @@ package struct RelationFile: Sendable, Hashable, Comparable {
         number = cursor.next(UInt32.self)
     }
 
-    /// initdb gives out the numbers below: they are the catalogue's. Large objects lie there, too, and are people's data.
+    /// Whether initdb created the file, which makes it a system catalog. `pg_largeobject` is excluded, because it
+    /// contains user data.
     package var isOfInitdb: Bool { number < 16384 && number != Self.largeObjects }
     private static let largeObjects: UInt32 = 2613
 
@@ -37,7 +38,7 @@ package struct WALRecord {
     package let info: UInt8
     package let manager: UInt8
 
-    /// `bytes`: at least the header.
+    /// Parses the header. `bytes` must contain at least ``headerSize`` bytes.
     init(start: LSN, bytes: [UInt8]) {
         self.start = start
         self.bytes = bytes
@@ -51,7 +52,7 @@ package struct WALRecord {
 
     var isSwitch: Bool { manager == Manager.log && info & 0xF0 == 0x40 }
 
-    /// PostgreSQL's resource managers: the parts of it that write records.
+    /// The IDs of PostgreSQL's resource managers, the subsystems that write WAL records.
     package enum Manager {
         package static let log: UInt8 = 0
         package static let transaction: UInt8 = 1
@@ -67,18 +68,18 @@ package struct WALRecord {
 
     /// A page that the record changes.
     package struct Block {
-        /// The record type defines what the block with each ID is. IDs can be skipped.
+        /// The block reference ID, whose meaning depends on the record type. IDs are not necessarily consecutive.
         package var id: UInt8 = 0
         package var relation: RelationFile
-        /// Zero is the main fork.
+        /// The fork number. Zero is the main fork.
         package var fork: UInt8
         package var number: UInt32
         package var image: Image?
-        /// What belongs to this page, besides its image.
+        /// The byte range of this block's data, excluding its image.
         package var data = 0..<0
     }
 
-    /// A whole page as it was after the change.
+    /// A full-page image of the page after the change.
     package struct Image {
         var range = 0..<0
         var holeOffset: Int
@@ -100,7 +101,7 @@ package struct WALRecord {
         package var main = 0..<0
     }
 
-    /// Nil when the record is not made as records of this version are.
+    /// Splits the record into its blocks and main data. Returns nil if it is malformed for this version.
     package func parts(_ format: WALFormat) -> Parts? {
         var parts = Parts()
         var sizes: [(image: Int, data: Int)] = []
@@ -112,7 +113,7 @@ package struct WALRecord {
             switch number {
             case 255, 254:
                 mainSize = number == 255 ? Int(cursor.next(UInt8.self)) : Int(cursor.next(UInt32.self))
-                // The record's own data come last.
+                // The header of the main data is always the last one.
                 break headers
             case 253: cursor.skip(2)
             case 252: cursor.skip(4)
@@ -162,7 +163,7 @@ package struct WALRecord {
 
     private static let pageSize = 8192
 
-    /// The page after the change. Nil if the record has no image of it, or one that cannot be decompressed.
+    /// Returns the page after the change, or nil if the record has no image of it or the image cannot be decompressed.
     package func page(_ block: Block) -> [UInt8]? {
         guard let image = block.image, (0...Self.pageSize).contains(image.holeLength) else { return nil }
         let size = Self.pageSize - image.holeLength

@@ -8,7 +8,7 @@ struct BinaryJSON {
     private let bytes: [UInt8]
     private var output: [UInt8] = []
 
-    /// The text in the database encoding. Nil if the value is malformed, deeply nested or too long.
+    /// Returns the text in the database encoding, or nil if the value is malformed, too deeply nested or too long.
     static func text(_ bytes: [UInt8]) -> [UInt8]? {
         var writer = BinaryJSON(bytes: bytes)
         return writer.appendContainer(0..<bytes.count, depth: 0) ? writer.output : nil
@@ -17,7 +17,7 @@ struct BinaryJSON {
     private init(bytes: [UInt8]) { self.bytes = bytes }
 
     private struct Entry {
-        /// 0 string, 1 number, 2 false, 3 true, 4 null, 5 container.
+        /// The entry type: 0 string, 1 number, 2 false, 3 true, 4 null, 5 container.
         var kind: UInt32
         var range: Range<Int>
     }

@@ -1,20 +1,20 @@
-// A new row of pg_class: it tells the name of a table that no catalogue has any more.
+// A new pg_class row from the WAL. It provides the name of a table that no longer exists in any catalog.
 
 import PatroniWAL
 
 package struct CatalogueEntry: Sendable, Hashable {
     package var database: UInt32
-    /// The table's number in the catalogue.
+    /// The table's OID.
     package var number: UInt32
     package var name: String
-    /// The schema's number.
+    /// The schema's OID.
     package var schema: UInt32
-    /// The number of its file; zero: it has none.
+    /// The relation's file number (`relfilenode`), or zero if it has none.
     package var file: UInt32
-    /// `r` is a table, `t` one for large values, `i` an index.
+    /// The `relkind`, such as `r` for a table, `t` for a TOAST table and `i` for an index.
     package var kind: Character
 
-    /// pg_class keeps this file, unless VACUUM FULL has rewritten it.
+    /// The file number of pg_class itself, unless VACUUM FULL has rewritten it.
     static let ownFile: UInt32 = 1259
 
     /// - Parameter cache: Earlier rows of `pg_class`. An update record omits the unchanged beginning of the row.
@@ -30,7 +30,7 @@ package struct CatalogueEntry: Sendable, Hashable {
         }
     }
 
-    /// All these columns have a fixed size and are never null.
+    /// Parses a pg_class tuple. All the columns that are read have a fixed size and are never null.
     init?(_ tuple: HeapTuple, _ format: WALFormat, _ database: UInt32) {
         self.database = database
         var cursor = ByteCursor(tuple.body, tuple.columnsStart..<tuple.body.count)
@@ -39,7 +39,7 @@ package struct CatalogueEntry: Sendable, Hashable {
         schema = cursor.next(UInt32.self)
         cursor.skip(16)
         file = cursor.next(UInt32.self)
-        // From PostgreSQL 18 on, one more column lies between relfilenode and relkind.
+        // PostgreSQL 18 and later have one more column between `relfilenode` and `relkind`.
         cursor.skip(format.version < 18 ? 23 : 27)
         kind = Character(UnicodeScalar(cursor.next(UInt8.self)))
         if cursor.isShort || name.isEmpty { return nil }

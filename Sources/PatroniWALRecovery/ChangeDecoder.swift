@@ -1,11 +1,11 @@
-// Turns a tail of WAL into the events that describe its committed transactions, in commit order.
+// Decodes a WAL tail into events that describe its committed transactions, in commit order.
 
 import PatroniClusterModel
 import PatroniSupport
 import PatroniWAL
 
-/// Must receive consecutive records. A transaction is exact only if all its records were seen, each is on the allow-list of
-/// ``RecordKind`` and could be written as SQL, and it does not depend on an earlier transaction that is inexact.
+/// Decodes consecutive records. A transaction is exact only if all its records were seen, each is on the allow-list of
+/// ``RecordKind`` and can be expressed as SQL, and it does not depend on an earlier inexact transaction.
 package struct ChangeDecoder {
     private let catalog: KeptCatalog
     private let format: WALFormat
@@ -14,11 +14,11 @@ package struct ChangeDecoder {
     private var recorder: ChangeRecorder
     private var horizon = TransactionHorizon()
     private var ledger = ReplayLedger()
-    /// Transactions that were prepared after the fork and have not ended.
+    /// The transactions that were prepared after the fork and are neither committed nor rolled back.
     private var prepared: Set<UInt32> = []
     private var changedDatabases: Set<UInt32> = []
     private var lastCommit = WallTime(microseconds: 0)
-    /// Why no further transaction is exact.
+    /// The reason why all later transactions are inexact.
     private var defect: String?
 
     package init(

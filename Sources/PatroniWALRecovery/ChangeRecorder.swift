@@ -69,7 +69,8 @@ struct ChangeRecorder {
             if let file, record.start >= fork { advanceSequence(file, &main) }
         case .generic:
             if file.flatMap(map.writer(of:))?.relation.kind == "i" { break }
-            // An index of a relation that was created after the fork, whose transaction is inexact anyway.
+            // The file is an index of a relation that was created after the fork, so its transaction is already
+            // inexact.
             if file.flatMap(map.nameOfNewFile) != nil { break }
             return try addUnknown(by: xid, database: file?.database ?? 0)
         case .logicalMessage:
@@ -125,7 +126,8 @@ struct ChangeRecorder {
         )
     }
 
-    /// The DDL that created a file after the fork has its own entries. About any other file, nothing is known.
+    /// Records a change to a file that has no table definition. If the file was created after the fork, its DDL has
+    /// separate entries. Otherwise the effect of the change is unknown.
     private mutating func addToUnknownRelation(
         _ change: RowChange, in file: RelationFile, by xid: UInt32
     ) throws(SpoolError) {
@@ -137,7 +139,8 @@ struct ChangeRecorder {
         try spool.append(entry, text: text, by: xid)
     }
 
-    /// The statement never moves a sequence back, because the new primary might have used later values.
+    /// Records a `setval` statement. It never moves a sequence backward, because the new primary might have used later
+    /// values.
     private mutating func advanceSequence(_ file: RelationFile, _ main: inout ByteCursor) {
         guard let writer = map.writer(of: file), writer.relation.kind == "S" else { return }
         // The file is followed by a tuple header, last_value, log_cnt and is_called.

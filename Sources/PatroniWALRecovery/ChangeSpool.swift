@@ -2,7 +2,7 @@
 
 import PatroniWAL
 
-/// Temporary storage that only grows.
+/// Append-only temporary storage.
 package protocol SpoolStorage {
     func append(_ bytes: [UInt8]) throws(SpoolError)
     /// Returns exactly `count` bytes.
@@ -14,14 +14,14 @@ package struct SpoolError: Error, CustomStringConvertible {
     package init(_ description: String) { self.description = description }
 }
 
-/// What a change affects. Its text is stored after it.
+/// The header of a spooled change, which identifies what the change affects. The SQL text follows it in the spool.
 struct SpoolEntry {
     enum Effect: UInt8 {
-        /// Changes rows of the relation, or of nothing that later transactions depend on if `relation` is zero.
+        /// The change affects rows of the relation. If `relation` is zero, no later transaction can depend on it.
         case rows
-        /// Changes the definition of the relation, or another catalog object if `relation` is zero.
+        /// The change affects the definition of the relation, or another catalog object if `relation` is zero.
         case definition
-        /// Can change anything in the database.
+        /// The change can affect anything in the database.
         case unknown
     }
 
@@ -44,7 +44,8 @@ struct ChangeSpool {
     /// The entries after `storedSize`.
     private var buffer: [UInt8] = []
     private var window: (start: Int, bytes: [UInt8]) = (0, [])
-    /// No entry before `offset` has an ID above `highestXID`. Removing a mark only makes scans longer.
+    /// An index for scans: no entry before `offset` has a transaction ID above `highestXID`. Removing a mark only makes
+    /// scans longer.
     private var marks: [(highestXID: UInt32, offset: Int)] = []
     private var highestXID: UInt32?
 
@@ -96,7 +97,7 @@ struct ChangeSpool {
         }
     }
 
-    /// An entry is either entirely in the storage or entirely in the buffer.
+    /// Reads spooled bytes. An entry is always entirely in the storage or entirely in the buffer.
     private mutating func read(from offset: Int, count: Int) throws(SpoolError) -> [UInt8] {
         if offset >= storedSize { return Array(buffer[offset - storedSize..<offset - storedSize + count]) }
         if count > Self.windowSize { return try storage.read(from: offset, count: count) }
@@ -106,7 +107,8 @@ struct ChangeSpool {
         return Array(window.bytes[offset - window.start..<offset - window.start + count])
     }
 
-    /// Binary search for the first index at which a monotonic predicate holds, or `count`.
+    /// Returns the first index at which a monotonic predicate holds, or `count` if there is none. It uses binary
+    /// search.
     private static func firstIndex(_ count: Int, where predicate: (Int) -> Bool) -> Int {
         var (low, high) = (0, count)
         while low < high {

@@ -1,40 +1,40 @@
-// Counts what transactions have changed that committed from some place on.
+// Counts the changes made by transactions that committed at or after a given LSN.
 
 import PatroniClusterModel
 import PatroniSupport
 import PatroniWAL
 
-/// What was committed behind the place where another server's history left this one's.
+/// A summary of what this server committed after its history diverged from another server's.
 package struct CommittedRows: Sendable, Hashable {
-    /// Transactions that changed rows of tables, or removed tables.
+    /// The number of transactions that changed table rows or removed tables.
     package var transactions = 0
-    /// Those that changed the catalogue only: definitions, rights, statistics.
+    /// The number of transactions that changed only the system catalogs, such as definitions, privileges or statistics.
     package var catalogueChanges = 0
-    /// Prepared (PREPARE TRANSACTION), and neither committed nor rolled back.
+    /// The number of transactions that were prepared (PREPARE TRANSACTION) but neither committed nor rolled back.
     package var prepared = 0
-    /// Of the transactions that changed tables; nil: there are none.
+    /// The earliest commit time of the transactions that changed tables, or nil if there are none.
     package var firstCommit: WallTime?
     package var lastCommit: WallTime?
     package var rows: [RelationFile: RowCounts] = [:]
-    /// Files that were made behind the place: of new tables, and of tables that got a new one.
+    /// The relation files created after the fork, for new or rewritten tables.
     package var newFiles: Set<RelationFile> = []
-    /// Files that were removed: by DROP, TRUNCATE, and what writes a table anew.
+    /// The relation files removed by DROP, TRUNCATE or a table rewrite.
     package var removedFiles: Set<RelationFile> = []
-    /// Those of them whose transaction has made no file: their tables were dropped.
+    /// The removed files whose transaction created no new file, which means that their tables were dropped.
     package var droppedFiles: Set<RelationFile> = []
-    /// What the catalogue's new rows say of tables: of new ones, and of those that got a new file.
+    /// The new pg_class rows, for new or rewritten tables.
     package var entries: Set<CatalogueEntry> = []
-    /// Tables that TRUNCATE has emptied, as far as the WAL names them.
+    /// The tables that TRUNCATE emptied, if the WAL identifies them.
     package var truncated: Set<Table> = []
     package var end = LSN.zero
-    /// Files of sequences, and files that extensions have written with generic WAL records.
+    /// The files of sequences, and the files that extensions wrote with generic WAL records.
     package var otherFiles: Set<RelationFile> = []
-    /// A counted transaction might have changes before the first record that was read.
+    /// Whether a counted transaction might have changes before the first record that was read.
     package var mightBeginEarlier = false
-    /// The new primary assigned only this transaction ID and later ones.
+    /// The lowest transaction ID that the new primary can have assigned.
     package var forkXID: UInt32?
 
-    /// A table by its number in the catalogue.
+    /// A table, identified by database OID and table OID.
     package struct Table: Sendable, Hashable {
         package var database: UInt32
         package var number: UInt32
@@ -47,9 +47,9 @@ package struct CommittedRows: Sendable, Hashable {
     package var isNothing: Bool { transactions == 0 && catalogueChanges == 0 && prepared == 0 }
 }
 
-/// Takes the records one after the other.
+/// Builds a ``CommittedRows`` from consecutive WAL records.
 package struct CommitCounter {
-    /// What a transaction has done so far.
+    /// The changes of a transaction that is still open.
     private struct Open {
         var hasUnknownRecords = false
         var newFiles: Set<RelationFile> = []
@@ -59,7 +59,7 @@ package struct CommitCounter {
 
     private let format: WALFormat
     private let place: LSN
-    /// Files of the catalogue that initdb has not made.
+    /// The files of system catalogs that were rewritten after initdb.
     private let catalogue: Set<RelationFile>
     private var open: [UInt32: Open] = [:]
     private var rows = PendingRowCounts()
@@ -68,7 +68,7 @@ package struct CommitCounter {
     private var prepared: Set<UInt32> = []
     private var found = CommittedRows()
 
-    /// `place`: commits before it don't count.
+    /// Creates a counter that ignores commits before the given LSN.
     package init(_ format: WALFormat, from place: LSN, catalogue: Set<RelationFile> = []) {
         self.format = format
         self.place = place
@@ -91,12 +91,12 @@ package struct CommitCounter {
             guard let main = record.parts(format)?.main else { return }
             var cursor = ByteCursor(record.bytes, main)
             let file = RelationFile(&cursor)
-            // Fork 0 is the table itself; the other forks are its maps.
+            // Fork 0 is the main fork. The others are auxiliary, such as the free space map.
             if cursor.next(UInt32.self) == 0 { open[record.transaction, default: Open()].newFiles.insert(file) }
         } else if let end = TransactionEnd(record, format) {
             take(end, isBehind: record.start >= place)
         } else if record.manager == WALRecord.Manager.log {
-            // The first change of a page after a checkpoint is often that of a hint bit, which writes an image.
+            // The first change to a page after a checkpoint is often a hint bit, which writes a full-page image.
             for block in record.parts(format)?.blocks ?? []
             where block.relation.number == CatalogueEntry.ownFile && block.fork == 0 {
                 classRows.store(image: record.page(block), of: block)
@@ -148,7 +148,7 @@ package struct CommitCounter {
 
     private func isOfCatalogue(_ relation: RelationFile) -> Bool { relation.isOfInitdb || catalogue.contains(relation) }
 
-    /// `end`: where the WAL ends.
+    /// Returns the counts. `end` is the end of the WAL.
     package func result(end: LSN) -> CommittedRows {
         var found = found
         found.prepared = prepared.count

@@ -1,8 +1,8 @@
-// What a record does to the rows of a table.
+// Determines the effect of a heap WAL record on the rows of a table.
 
 import PatroniWAL
 
-/// How many rows of one table were changed.
+/// The number of rows changed in one table.
 package struct RowCounts: Sendable, Hashable {
     package var inserted = 0
     package var updated = 0
@@ -23,10 +23,10 @@ package struct RowCounts: Sendable, Hashable {
 
 enum HeapChange {
     case rows(RelationFile, RowCounts)
-    /// Tables by their numbers in the catalogue; written with `wal_level: logical` only.
+    /// The OIDs of the truncated tables. PostgreSQL writes this record only with `wal_level = logical`.
     case truncated([CommittedRows.Table])
 
-    /// Nil when the record changes no rows: it locks them, or cleans up.
+    /// Returns nil if the record changes no rows, for example because it only locks or prunes them.
     init?(_ record: WALRecord, _ format: WALFormat) {
         let operation = record.info & 0x70
         switch (record.manager, operation) {
@@ -49,7 +49,7 @@ enum HeapChange {
         case 0x00: counts.inserted = 1
         case 0x10:
             cursor.skip(7)
-            // INSERT … ON CONFLICT inserts a row before it knows of the conflict, and takes it back.
+            // INSERT … ON CONFLICT inserts a row speculatively, and deletes it if it detects a conflict.
             if cursor.next(UInt8.self) & 0x08 != 0 { counts.inserted = -1 } else { counts.deleted = 1 }
         case 0x20, 0x40: counts.updated = 1
         default:

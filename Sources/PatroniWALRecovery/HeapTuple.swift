@@ -1,26 +1,26 @@
-// Rows as they lie in tables, taken out of records.
+// Heap tuples extracted from WAL records and page images.
 
 import PatroniWAL
 
-/// A row: its header without what concerns transactions, and its columns.
+/// A row version: its header without most transaction fields, and its column data.
 struct HeapTuple: Sendable, Hashable {
-    /// The lower eleven bits count the columns.
+    /// `t_infomask2`, whose lower eleven bits are the number of columns.
     var columnMask: UInt16
     var mask: UInt16
-    /// Where the columns begin, counted from the beginning of the row.
+    /// The offset of the column data from the start of the tuple (`t_hoff`).
     var columnsOffset: Int
-    /// From the row's 24th byte on: which columns are null, and the columns.
+    /// The bytes after the 23-byte fixed header: the null bitmap and the column data.
     var body: [UInt8]
-    /// The transaction that wrote this version, if it is known.
+    /// The transaction that wrote this version, if known.
     var xmin: UInt32?
 
-    /// What stands before ``body`` in a table.
+    /// The size of the fixed header that precedes ``body`` on a page.
     private static let fixedSize = 23
 
     var columnCount: Int { Int(columnMask & 0x07FF) }
     var columnsStart: Int { columnsOffset - Self.fixedSize }
 
-    /// As records hold it: a short header, then the rest of the row.
+    /// Parses a tuple in its WAL format, which is a short header followed by the body.
     init?(_ record: WALRecord, _ cursor: inout ByteCursor, bodySize: Int? = nil) {
         columnMask = cursor.next(UInt16.self)
         mask = cursor.next(UInt16.self)
@@ -35,7 +35,7 @@ struct HeapTuple: Sendable, Hashable {
     /// The column data, without the null bitmap.
     var data: ArraySlice<UInt8> { body[columnsStart...] }
 
-    /// As it lies in a page; `number` counts from one.
+    /// Reads a tuple from a page image. `number` is the one-based line pointer number.
     init?(page: [UInt8], number: Int) {
         guard number >= 1 else { return nil }
         var cursor = ByteCursor(page)

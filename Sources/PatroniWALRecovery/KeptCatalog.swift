@@ -1,12 +1,14 @@
-// The part of the system catalogs that is needed to decode a tail of WAL. It is stored with the kept WAL.
+// The part of the system catalogs that is needed to decode a WAL tail. It is stored with the preserved WAL.
 
-/// Names of relations, columns and types are quoted by PostgreSQL.
+/// Definitions of databases, relations and types. The names of relations, columns and types are already quoted by
+/// PostgreSQL.
 package struct KeptCatalog: Sendable, Hashable, Codable {
     package struct Database: Sendable, Hashable, Codable {
         package var oid: UInt32
         package var name: String
         package var encoding: String
-        /// In a single-byte encoding, the characters of the bytes from 128 on. Empty for a byte without a character.
+        /// For a single-byte encoding, the character for each byte from 128 to 255. The string is empty if a byte has
+        /// no character.
         package var characters: [String]?
         /// The file of `pg_class` that ``Relation/block`` and ``Relation/offset`` refer to.
         package var classFile: UInt32 = 0
@@ -27,28 +29,28 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
     package struct Relation: Sendable, Hashable, Codable {
         package var oid: UInt32
         package var name: String
-        /// `pg_class.relkind`.
+        /// The value of `pg_class.relkind`.
         package var kind = "r"
         package var tablespace: UInt32
         package var file: UInt32
         /// The position of the relation's row in `pg_class`.
         package var block: UInt32 = 0
         package var offset = 0
-        /// No catalog row that describes the relation was written after the fork.
+        /// Whether no catalog row that describes the relation was written after the fork.
         package var isUnchanged = false
         package var isHeap = true
         /// The root of the partition tree, or the relation itself.
         package var root: UInt32
         /// The roots of the tables that a foreign key connects with this one, in either direction.
         package var linkedRoots: [UInt32] = []
-        /// A foreign key refers to the table or to its partition tree.
+        /// Whether a foreign key refers to the table or to its partition tree.
         package var isReferenced = false
         package var hasChildren = false
-        /// A trigger or rule fires even if `session_replication_role` is `replica`.
+        /// Whether a trigger or rule fires even if `session_replication_role` is `replica`.
         package var firesOnReplica = false
-        /// The key columns are those of the replica identity index.
+        /// Whether the key columns are those of the replica identity index.
         package var keyIsIdentity = false
-        /// A sequence with a negative increment.
+        /// Whether the relation is a sequence with a negative increment.
         package var isDescending = false
         package var columns: [Column] = []
 
@@ -61,22 +63,23 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
             (self.oid, self.root, self.name, self.tablespace, self.file) = (oid, oid, name, tablespace, file)
         }
 
-        /// initdb assigns the OIDs below `FirstNormalObjectId`.
+        /// Whether the relation is a system catalog. initdb assigns the OIDs below `FirstNormalObjectId`.
         var isCatalog: Bool { oid < 16384 }
     }
 
     package struct Column: Sendable, Hashable, Codable {
         package var name: String
         package var type: UInt32
-        /// In bytes; -1 for variable length.
+        /// The length in bytes, or -1 for a variable-length type.
         package var length: Int
         package var alignment: Int
         package var isDropped = false
         package var isGenerated = false
         package var isIdentityAlways = false
-        /// Part of the replica identity index or, without one, of a primary key that is not deferrable.
+        /// Whether the column is part of the replica identity index or, if there is none, of a non-deferrable primary
+        /// key.
         package var isKey = false
-        /// The value in rows that are older than the column, as text.
+        /// The value, as text, for rows that were written before the column was added.
         package var missingValue: String?
 
         private enum CodingKeys: String, CodingKey {
@@ -110,10 +113,10 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         package var alignment: Int
         /// The base type of a domain, the element type of an array, or the subtype of a range or multirange.
         package var inner: UInt32 = 0
-        /// The type of arrays of this type, or zero.
+        /// The OID of the corresponding array type, or zero.
         package var array: UInt32 = 0
         package var labels: [Label] = []
-        /// An enum label was added or renamed after the fork.
+        /// Whether an enum label was added or renamed after the fork.
         package var hasNewLabels: Bool?
 
         private enum CodingKeys: String, CodingKey {
@@ -125,7 +128,7 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
         }
     }
 
-    /// The new primary assigned only this transaction ID and later ones. Nil if it is unknown.
+    /// The lowest transaction ID that the new primary can have assigned, or nil if it is unknown.
     package var forkXID: UInt32?
     package var databases: [Database] = []
 
@@ -135,7 +138,7 @@ package struct KeptCatalog: Sendable, Hashable, Codable {
 }
 
 extension KeptCatalog.Database {
-    /// The type with its domains resolved. Nil if the catalog lacks it.
+    /// Returns the type with its domains resolved, or nil if the snapshot does not contain it.
     package func valueType(_ oid: UInt32, depth: Int = 0) -> ValueType? {
         guard depth < 32, let type = types.first(where: { $0.oid == oid }) else { return nil }
         let inner = valueType(type.inner, depth: depth + 1)
@@ -164,7 +167,7 @@ package struct ValueType: Sendable {
     var layout: Layout
 
     var name: String { ReplayText.identifier(definition.name) }
-    /// The enum that the values consist of, if there is one.
+    /// The enum type of the value or of its elements, if any.
     var enumeration: KeptCatalog.DataType? {
         switch layout {
         case .base, .text: nil

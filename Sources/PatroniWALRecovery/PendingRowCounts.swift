@@ -1,9 +1,9 @@
-// Row counts of transactions and subtransactions that have not ended yet.
+// The row counts of transactions and subtransactions that are still open.
 
 import PatroniWAL
 
-/// A transaction can have millions of subtransactions, which usually repeat a few patterns. Each therefore costs only a
-/// dictionary entry that refers to a shared pattern.
+/// A transaction can have millions of subtransactions, which usually repeat a few patterns of counts. Each
+/// subtransaction therefore stores only a dictionary entry that refers to a shared pattern.
 struct PendingRowCounts {
     typealias Counts = [RelationFile: RowCounts]
 

@@ -3,11 +3,11 @@
 import PatroniWAL
 
 enum RecordKind {
-    /// Changes no table contents: index maintenance, locks, vacuum, checkpoints and similar.
+    /// A record that changes no table contents, such as index maintenance, a lock, vacuum or a checkpoint.
     case irrelevant
     /// Inserts, updates or deletes rows.
     case rows
-    /// The row of the preceding `INSERT … ON CONFLICT` stays.
+    /// Confirms the speculative row of the preceding `INSERT … ON CONFLICT`.
     case confirmInsert
     case transactionEnd
     case createFile
@@ -15,7 +15,7 @@ enum RecordKind {
     /// Writes whole pages without describing their rows.
     case pageImages
     case sequence
-    /// Written by an extension, usually for an index.
+    /// A generic WAL record from an extension, usually for an index.
     case generic
     /// A transactional message for logical decoding.
     case logicalMessage
@@ -42,7 +42,8 @@ enum RecordKind {
             switch info & 0x70 {
             case 0x00, 0x10, 0x20, 0x40: self = .rows
             case 0x50: self = .confirmInsert
-            // Row locks, in-place updates of statistics, and the TRUNCATE record, which repeats what other records show.
+            // The remaining operations are row locks, in-place updates of statistics, and TRUNCATE, whose effect other
+            // records also show.
             default: self = .irrelevant
             }
         case (Manager.sequence, 0x00): self = .sequence
@@ -55,7 +56,7 @@ enum RecordKind {
         }
     }
 
-    /// False for a message outside a transaction, and for the empty message with which the agent tests writes.
+    /// Returns false for a non-transactional message, and for the empty message with which the agent tests writes.
     private static func isApplicationMessage(_ record: WALRecord, _ format: WALFormat) -> Bool {
         guard let main = record.parts(format)?.main, main.count >= 24 else { return true }
         let message = record.bytes[main]

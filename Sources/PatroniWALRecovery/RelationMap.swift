@@ -6,27 +6,27 @@ import PatroniWAL
 struct RelationMap {
     private typealias Key = CommittedRows.Table
 
-    /// What a row change in a system catalog means.
+    /// The meaning of a row change in a system catalog.
     enum CatalogChange {
-        /// Planner statistics, or a new file for an index or a TOAST table.
+        /// The change only updates planner statistics, or assigns a new file to an index or a TOAST table.
         case harmless
         case truncate(TableWriter)
         case inexact(SpoolEntry)
     }
 
     private static let (attributeCatalog, classCatalog, indexCatalog): (UInt32, UInt32, UInt32) = (1249, 1259, 2610)
-    /// `pg_statistic`, `pg_statistic_ext_data` and their TOAST tables.
+    /// The OIDs of `pg_statistic`, `pg_statistic_ext_data` and their TOAST tables.
     private static let statistics: Set<UInt32> = [2619, 2840, 3429, 3430]
     private static let largeObjects: Set<UInt32> = [2613, 2995]
 
     private let format: WALFormat
     private var writers: [Key: TableWriter] = [:]
     private var files: [RelationFile: UInt32] = [:]
-    /// The relations that rows of `pg_class` describe, from the fork on.
+    /// The OID of the relation that each `pg_class` row describes, tracked from the fork onward.
     private var classRows: [TupleID: UInt32] = [:]
     /// The file that each transaction has created since its last change of `pg_class`.
     private var lastCreated: [UInt32: RelationFile] = [:]
-    /// Files that `TRUNCATE` has assigned, with the transactions that are still open.
+    /// The files that `TRUNCATE` has assigned, keyed by the open transaction.
     private var uncommittedFiles: [UInt32: Set<RelationFile>] = [:]
     /// Other files that were created after the fork, with the name of their relation if that is known.
     private var newFiles: [Key: String] = [:]
@@ -50,28 +50,29 @@ struct RelationMap {
 
     func writer(of file: RelationFile) -> TableWriter? { files[file].flatMap { writer($0, in: file.database) } }
 
-    /// The OID of the system catalog that is stored in the file, or zero for a shared catalog that was rewritten.
+    /// Returns the OID of the system catalog that is stored in the file, or zero for a shared catalog that was
+    /// rewritten.
     func catalog(of file: RelationFile) -> UInt32? {
         if let relation = writer(of: file)?.relation { return relation.isCatalog ? relation.oid : nil }
         return file.number < 16384 ? file.number : file.database == 0 ? 0 : nil
     }
 
-    /// Whether old row versions in the file can be needed.
+    /// Returns whether old row versions in the file might be needed.
     func needsTuples(of file: RelationFile) -> Bool {
         guard let catalog = catalog(of: file) else { return writer(of: file)?.relation.kind == "r" }
         return [Self.attributeCatalog, Self.classCatalog, Self.indexCatalog].contains(catalog)
     }
 
-    /// The name of a relation whose file was created after the fork. Nil for other files.
+    /// Returns the name of a relation whose file was created after the fork, or nil for other files.
     func nameOfNewFile(_ file: RelationFile) -> String? { newFiles[Key(database: file.database, number: file.number)] }
 
-    /// Whether the file was assigned by a `TRUNCATE` that is not committed yet. Only another `TRUNCATE` can shorten it.
+    /// Returns whether an uncommitted `TRUNCATE` assigned the file. Only another `TRUNCATE` can shorten such a file.
     func isUncommitted(_ file: RelationFile) -> Bool { uncommittedFiles.values.contains { $0.contains(file) } }
 
     mutating func create(_ file: RelationFile, by xid: UInt32, isAfterFork: Bool) {
         lastCreated[xid] = file
         guard isAfterFork else { return }
-        // The new primary can have assigned the same file number to another relation.
+        // The new primary might have assigned the same file number to another relation.
         files[file] = nil
         newFiles[Key(database: file.database, number: file.number)] = "<file \(file.number)>"
     }

@@ -1,4 +1,4 @@
-// Decides whether a committed transaction can be replayed, given the earlier transactions that cannot.
+// Determines whether a committed transaction can be replayed, given the earlier transactions that cannot.
 
 /// A summary of the spool entries of one transaction.
 struct TransactionSummary {
@@ -28,13 +28,14 @@ struct TransactionSummary {
     }
 }
 
-/// Remembers what the transactions that are not replayed have changed. Each value is the ID of the first such transaction.
+/// Records the changes of the transactions that are not replayed. Each dictionary value is the ID of the first such
+/// transaction.
 struct ReplayLedger {
-    /// By partition root.
+    /// The tables with skipped changes, keyed by partition root.
     private var changedTables: [CommittedRows.Table: UInt32] = [:]
-    /// By database.
+    /// The databases with skipped DDL.
     private var changedDefinitions: [UInt32: UInt32] = [:]
-    /// By database, where 0 stands for all databases.
+    /// The databases with skipped changes of unknown effect. The key 0 means all databases.
     private var unknownEffects: [UInt32: UInt32] = [:]
 
     /// Returns the earlier transaction that this one might depend on.
@@ -43,7 +44,7 @@ struct ReplayLedger {
         if let xid = unknownEffects[database] ?? unknownEffects[0] { return xid }
         for writer in summary.relations.sorted().compactMap({ map.writer($0, in: database) }) {
             if let xid = changedDefinitions[database], writer.dependsOnOtherObjects { return xid }
-            // A replay does not check foreign keys, so it must not continue on one side of them.
+            // A replay does not check foreign keys, so it must skip changes to linked tables as well.
             for root in [writer.relation.root] + writer.relation.linkedRoots {
                 if let xid = changedTables[.init(database: database, number: root)] { return xid }
             }
@@ -51,7 +52,10 @@ struct ReplayLedger {
         return nil
     }
 
-    /// - Parameter isPartial: The transaction can have changes that the summary lacks, but only in the same database.
+    /// Records a transaction that is not replayed.
+    ///
+    /// - Parameter isPartial: Whether the transaction might have changes that the summary lacks. They can only be in
+    ///   the same database.
     mutating func skip(_ summary: TransactionSummary, xid: UInt32, isPartial: Bool, _ map: RelationMap) {
         let database = summary.database
         if summary.hasUnknownEffects || isPartial { unknownEffects[database] = unknownEffects[database] ?? xid }

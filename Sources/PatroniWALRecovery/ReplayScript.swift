@@ -1,19 +1,20 @@
-// Renders decoded transactions as a psql script or as JSON, piece by piece.
+// Renders decoded transactions incrementally, as a psql script or as JSON.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Each method returns the next piece of the output.
+/// An incremental renderer. Each method returns the next piece of the output.
 package protocol LossRenderer: Sendable {
     mutating func begin(_ tail: LostTail) -> String
     mutating func render(_ event: LossEvent) -> String
-    /// Also ends a transaction whose statements were interrupted, so that it cannot be applied.
+    /// Ends the current tail. It also ends an interrupted transaction in a way that prevents it from being applied.
     mutating func endTail() -> String
     /// - Parameter gaps: All reasons why the output is incomplete.
     mutating func finish(gaps: [String]) -> String
 }
 
-/// Only the statements of exact transactions are executable. All other text is escaped and placed in line comments.
+/// Renders a psql script in which only the statements of exact transactions are executable. All other text is escaped
+/// and placed in line comments.
 package struct ReplayScript: LossRenderer {
     private var setup: [String] = []
     private var database: String?
@@ -40,7 +41,8 @@ package struct ReplayScript: LossRenderer {
 
         """#
 
-    /// Follows the setup of each connection. The IDs of the replayed transactions are carried over in a psql variable.
+    /// The commands that run after the setup of each connection. A psql variable carries over the IDs of the replayed
+    /// transactions.
     private static let sessionOptions = #"""
         SET patroni.replayed = :'replayed';
         \if :{?search_path}
@@ -148,7 +150,8 @@ package struct LossJSON: LossRenderer {
         return ""
     }
 
-    /// The header follows the statements, because an interruption changes it.
+    /// Ends the current transaction. Its header is written after the statements, because an interruption changes the
+    /// header.
     private mutating func endTransaction(isWhole: Bool) -> String {
         guard var transaction = current.take() else { return "" }
         if !isWhole { transaction.reasons.append("the rest of this transaction was not received") }

@@ -2,7 +2,7 @@
 
 import PatroniSupport
 
-/// Every result is a single line without control characters.
+/// Escaping functions whose result is always a single line without control characters.
 package enum ReplayText {
     /// Rewrites the quoted parts of a name that PostgreSQL has quoted as `U&"…"` if they contain control characters.
     package static func identifier(_ quoted: String) -> String {

@@ -20,18 +20,19 @@ struct RowChange {
     var newID: TupleID?
     var new: HeapTuple?
     var oldID: TupleID?
-    /// The whole previous version.
+    /// The complete previous version of the row.
     var old: HeapTuple?
     /// The previous values of the replica identity index. The other columns are null.
     var oldKey: HeapTuple?
-    /// The update changed no column of any plain unique index.
+    /// Whether the update changed no column of any plain unique index.
     var keepsUniqueColumns = false
-    /// The update changed no column of the replica identity.
+    /// Whether the update changed no column of the replica identity.
     var keepsIdentity = false
 
     /// Returns nil if the record is malformed. `cache` must already contain the record's page images.
     static func all(in record: WALRecord, _ parts: WALRecord.Parts, cache: TupleCache) -> [RowChange]? {
-        // Block 1 of an update is the page of the old row, if that is another one. Some versions add visibility map pages.
+        // Block 1 of an update is the page of the old row, if it differs from the new row's page. Some versions add
+        // visibility map pages.
         let pages = parts.blocks.filter { $0.fork == 0 }
         let isUpdate = record.manager == WALRecord.Manager.heap && [0x20, 0x40].contains(record.info & 0x70)
         guard let block = pages.first, let oldBlock = pages.last, oldBlock.relation == block.relation,
@@ -52,7 +53,8 @@ struct RowChange {
     }
 }
 
-/// The layouts are those of `heapam_xlog.h`. Below `wal_level = logical`, a page image replaces the data of the new row.
+/// Parses the record layouts of `heapam_xlog.h`. Below `wal_level = logical`, a page image replaces the data of the new
+/// row.
 private struct Parser {
     let record: WALRecord
     let block: WALRecord.Block
@@ -119,7 +121,7 @@ private struct Parser {
         return change
     }
 
-    /// The record can omit a prefix and a suffix that the new version shares with the old one.
+    /// Reconstructs the new tuple. The record can omit a prefix and a suffix that it shares with the old tuple.
     private mutating func updatedTuple(flags: UInt8, from old: HeapTuple?) -> HeapTuple? {
         let prefix = flags & 0x20 != 0 ? Int(data.next(UInt16.self)) : 0
         let suffix = flags & 0x40 != 0 ? Int(data.next(UInt16.self)) : 0

@@ -3,16 +3,16 @@
 import PatroniWAL
 
 enum RowValue: Sendable, Hashable {
-    /// The row is older than the column.
+    /// The row was written before the column was added.
     case absent
     case null
-    /// Decompressed, and without a varlena header.
+    /// The decompressed value without its varlena header.
     case bytes([UInt8])
     case external(ToastPointer)
-    /// Malformed, or larger than ``sizeLimit``.
+    /// The value is malformed or larger than ``sizeLimit``.
     case unreadable
 
-    /// The limit for the values of one row, which bounds the memory of the decoder.
+    /// The size limit for the values of one row, which bounds the decoder's memory use.
     static let sizeLimit = 8 << 20
 }
 
@@ -21,7 +21,7 @@ struct ToastPointer: Sendable, Hashable {
     var valueID: UInt32
     var size: Int
     var storedSize: Int
-    /// 0 is pglz, and 1 is LZ4.
+    /// The compression method: 0 for pglz and 1 for LZ4.
     var method: UInt32
 
     /// Returns nil if the concatenated chunks are not the complete value.
@@ -37,7 +37,7 @@ struct ToastPointer: Sendable, Hashable {
 }
 
 extension HeapTuple {
-    /// One value for each column.
+    /// Returns one value for each column.
     func values(_ columns: [KeptCatalog.Column], _ format: WALFormat) -> [RowValue] {
         var cursor = DatumCursor(body, origin: columnsStart, hasCompressionMethod: format.version >= 14)
         return columns.indices.map { index in

@@ -28,7 +28,8 @@ struct SQLLiteral {
         }
     }
 
-    /// A string literal for text in the database encoding. PostgreSQL interprets the bytes that are written as escapes.
+    /// Returns a string literal for text in the database encoding. Bytes that are written as escapes are interpreted by
+    /// PostgreSQL.
     func quote(encoded bytes: [UInt8]) -> String {
         if Self.isPlain(bytes) { return "'" + String(decoding: bytes, as: UTF8.self) + "'" }
         if isUTF8, let text = String(validating: bytes, as: UTF8.self) { return Self.quote(text) }
@@ -61,7 +62,7 @@ struct SQLLiteral {
         return true
     }
 
-    /// The result does not depend on `standard_conforming_strings` or `backslash_quote`.
+    /// Builds a literal that does not depend on `standard_conforming_strings` or `backslash_quote`.
     private struct Body {
         private var text = ""
         private var hasEscapes = false
@@ -87,7 +88,8 @@ struct SQLLiteral {
         }
     }
 
-    /// `pg_temp.stored_value` accepts only varlena types, so a fixed-length value is wrapped in an array.
+    /// Passes a value in its stored form. `pg_temp.stored_value` accepts only varlena types, so a fixed-length value is
+    /// wrapped in an array.
     private static func stored(_ bytes: [UInt8], _ type: ValueType) -> String? {
         func call(_ name: String, _ oid: UInt32, _ bytes: [UInt8]) -> String {
             "pg_temp.stored_value(NULL::\(name), \(oid), '\\x\(String(decoding: ValueText.hex(bytes), as: UTF8.self))')"
@@ -95,7 +97,7 @@ struct SQLLiteral {
         let definition = type.definition
         if definition.length == -1 { return call(type.name, definition.oid, bytes) }
         guard definition.array != 0, bytes.count == definition.length else { return nil }
-        // One dimension, no null bitmap, the element type, one element, lower bound 1.
+        // The array header: one dimension, no null bitmap, the element type, one element and a lower bound of 1.
         let header = [1, 0, definition.oid, 1, 1].flatMap { word in
             (0..<4).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) }
         }

@@ -1,4 +1,4 @@
-// The input syntax of built-in types whose text is ASCII.
+// Formats the built-in types whose text is ASCII in their input syntax.
 
 import PatroniSupport
 import PatroniWAL
@@ -76,7 +76,8 @@ enum ScalarText {
         return day(rest < 0 ? days - 1 : days, clock: " " + clock((rest < 0 ? rest + length : rest).magnitude) + zone)
     }
 
-    /// `days` counts from 2000-01-01. The calendar repeats every 400 years, which brings any date into the range of `WallTime`.
+    /// Formats a date given in days since 2000-01-01. The calendar repeats every 400 years, so any date can be mapped
+    /// into the range of `WallTime`.
     private static func day(_ days: Int64, clock: String) -> String {
         let (cycles, rest) = days.quotientAndRemainder(dividingBy: 146_097)
         let parts = WallTime(secondsSince1970: rest * 86400 + 946_684_800).parts()
@@ -92,7 +93,7 @@ enum ScalarText {
     }
 }
 
-/// PostgreSQL's exact numbers: groups of four decimal digits.
+/// Formats `numeric` values, which are stored as groups of four decimal digits.
 enum NumericText {
     static func text(_ bytes: [UInt8]) -> String? {
         var cursor = ByteCursor(bytes)

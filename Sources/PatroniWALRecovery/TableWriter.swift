@@ -2,7 +2,7 @@
 
 import PatroniWAL
 
-/// The SQL for one change. If it is inexact, the text is only for display.
+/// The SQL for one change. If the change is inexact, the text is only for display.
 struct ChangeText {
     var text: String
     var problem: Inexactness?
@@ -36,7 +36,8 @@ struct TableWriter {
         enums = fields.compactMap { $0.type?.enumeration }
     }
 
-    /// Fails if the name refers to another table at the time of the replay, or if a column or enum label has changed.
+    /// A statement that fails if the name refers to another table at replay time, or if a column or enum label has
+    /// changed.
     var definitionCheck: String {
         var arguments = [SQLLiteral.quote(relation.name), "\(relation.oid)", "\(relation.columns.count)"]
         if let last = enums.flatMap(\.labels).map(\.oid).max() {
@@ -76,15 +77,16 @@ struct TableWriter {
         return ChangeText(text: hasNewColumns ? text + " <added columns not available>" : text, problem: problem)
     }
 
-    /// Fails if the table has rows that were written after the failover. PostgreSQL truncates a referenced table only together
-    /// with the referencing tables, which `DELETE` does not require.
+    /// The statements that replay a `TRUNCATE`. They fail if the table has rows that were written after the failover. A
+    /// referenced table uses `DELETE`, because PostgreSQL truncates it only together with the referencing tables.
     var truncation: ChangeText {
         let check = "SELECT pg_temp.expect_rows(0, count(*)) FROM ONLY \(name) WHERE NOT pg_temp.unchanged(xmin);"
         let statement = relation.isReferenced ? "/* TRUNCATE */ DELETE FROM ONLY \(name);" : "TRUNCATE \(target);"
         return ChangeText(text: "LOCK TABLE ONLY \(name);\t\(check)\t\(statement)", problem: tableProblem)
     }
 
-    /// A pointer without chunks remains: an update reuses the pointer of a value that it does not change.
+    /// Replaces TOAST pointers with their values. A pointer without chunks is kept, because an update reuses the
+    /// pointer of an unchanged value.
     private func detoast(_ values: [RowValue], _ chunks: (UInt32) -> [UInt8]?) -> [RowValue] {
         var budget = RowValue.sizeLimit
         return values.map { value in
@@ -147,20 +149,23 @@ struct TableWriter {
         return "WITH changed AS (\t\(statement)\tRETURNING 1) SELECT pg_temp.expect_rows(1, count(*)) FROM changed;"
     }
 
-    /// A row whose key columns have the values from before the change. Nil if the table has no key or they are unknown.
+    /// Returns a row whose key columns have their values from before the change, or nil if the table has no key or the
+    /// values are unknown.
     private func keyValues(_ change: RowChange, old: [RowValue]?, new: [RowValue]?) -> [RowValue]? {
         guard fields.contains(where: \.column.isKey) else { return nil }
         if let key = change.oldKey { return relation.keyIsIdentity ? key.values(relation.columns, format) : nil }
         return old ?? (change.keepsUniqueColumns || change.keepsIdentity && relation.keyIsIdentity ? new : nil)
     }
 
-    /// Selects the old row by its key. Without a key, it selects one of the rows that are equal in every column.
+    /// Returns a condition that selects the old row by its key. Without a key, it selects one of the rows that are
+    /// equal in every column.
     private func condition(
         _ change: RowChange, old: [RowValue]?, new: [RowValue]?, _ problem: inout Inexactness?
     ) -> String {
         let unchanged = "pg_temp.unchanged(xmin)"
         let compared = fields.filter { !$0.column.isGenerated }
-        // An earlier run of the script can have written such a version. It is then recognized by its values.
+        // An earlier run of the script might have written a version from after the fork, which is then recognized by
+        // its values.
         let mightBeLost = change.old?.xmin.map { !RunningTransactions.isBefore($0, forkXID) } ?? true
         if let key = keyValues(change, old: old, new: new) {
             let tests = fields.filter(\.column.isKey).map { field in

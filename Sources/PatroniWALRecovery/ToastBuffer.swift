@@ -3,7 +3,7 @@
 import PatroniWAL
 
 struct ToastBuffer {
-    /// The limit for all open transactions together.
+    /// The size limit for all open transactions together.
     private static let sizeLimit = 2 * RowValue.sizeLimit
 
     private static let columns: [KeptCatalog.Column] = [
@@ -12,7 +12,8 @@ struct ToastBuffer {
         .init(name: "chunk_data", type: 17, length: -1, alignment: 4),
     ]
 
-    /// By transaction and value ID. Chunks beyond the limits are dropped, which leaves the value too short to be used.
+    /// The chunks, keyed by transaction ID and value ID. Chunks beyond the limits are dropped, which makes the value
+    /// too short to be used.
     private var values: [UInt32: [UInt32: [UInt8]]] = [:]
     private var size = 0
 
@@ -28,7 +29,8 @@ struct ToastBuffer {
         return true
     }
 
-    /// Removes and returns the chunks of a value. Nil if the transaction has not written it since its previous use.
+    /// Removes and returns the chunks of a value. Returns nil if the transaction has not written the value since its
+    /// previous use.
     mutating func take(_ id: UInt32, by xid: UInt32) -> [UInt8]? {
         guard let chunks = values[xid]?.removeValue(forKey: id) else { return nil }
         if values[xid]?.isEmpty == true { values[xid] = nil }

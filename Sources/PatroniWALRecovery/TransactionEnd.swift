@@ -1,4 +1,4 @@
-// How a transaction ended, from its last record.
+// Parses the record that commits, aborts or prepares a transaction.
 
 import PatroniSupport
 import PatroniWAL
@@ -8,15 +8,15 @@ struct TransactionEnd {
 
     var kind: Kind
     var transaction: UInt32
-    /// Its subtransactions; of a committed one those that were not rolled back.
+    /// The IDs of its subtransactions. For a commit, those that were rolled back are excluded.
     var parts: [UInt32] = []
     var time: WallTime
-    /// The record is that of COMMIT PREPARED or ROLLBACK PREPARED.
+    /// Whether the record is for COMMIT PREPARED or ROLLBACK PREPARED.
     var wasPrepared = false
-    /// Files that go with the commit: of dropped tables, and of those that got a new file.
+    /// The relation files that the commit removes, of dropped or rewritten tables.
     var removedFiles: [RelationFile] = []
 
-    /// Nil for other records.
+    /// Returns nil for other kinds of record.
     init?(_ record: WALRecord, _ format: WALFormat) {
         guard record.manager == WALRecord.Manager.transaction, let main = record.parts(format)?.main else { return nil }
         transaction = record.transaction
@@ -26,7 +26,7 @@ struct TransactionEnd {
         case 0x20, 0x40: kind = .aborted
         case 0x10:
             kind = .prepared
-            // Before the time stand two numbers of four bytes, the transaction and its database.
+            // The timestamp follows two four-byte fields, the transaction ID and the database OID.
             cursor.skip(16)
             time = Self.time(&cursor)
             return
@@ -41,12 +41,13 @@ struct TransactionEnd {
         if has(2) { removedFiles = Self.list(&cursor, size: 12) { RelationFile(&$0) } }
         if has(8) { cursor.skip(Int(cursor.next(UInt32.self)) * format.droppedStatisticsSize) }
         if has(3) { cursor.skip(Int(cursor.next(UInt32.self)) * 16) }
-        // The record of COMMIT PREPARED is written by another transaction, or by none.
+        // The record of COMMIT PREPARED belongs to another transaction or to none, so it contains the prepared
+        // transaction's ID.
         if has(4) { (transaction, wasPrepared) = (cursor.next(UInt32.self), true) }
         if cursor.isShort { return nil }
     }
 
-    /// PostgreSQL counts from the year 2000.
+    /// Reads a timestamp. PostgreSQL's epoch is 2000-01-01.
     private static func time(_ cursor: inout ByteCursor) -> WallTime {
         WallTime(microseconds: cursor.next(Int64.self) &+ 946_684_800_000_000)
     }
@@ -64,16 +65,16 @@ struct TransactionEnd {
 }
 
 extension WALRecord {
-    /// A transaction that changed something is committed or prepared here.
+    /// Returns whether the record commits or prepares a transaction that made changes.
     package func keepsTransaction(_ format: WALFormat) -> Bool {
         guard let end = TransactionEnd(self, format) else { return false }
         return end.kind != .aborted && end.transaction != 0
     }
 }
 
-/// Which transactions ran at some moment: PostgreSQL writes it down every few seconds, for its standbys.
+/// A snapshot of the running transactions, which PostgreSQL writes to the WAL every few seconds for its replicas.
 package struct RunningTransactions: Sendable, Hashable {
-    /// The next transaction gets this number.
+    /// The next transaction ID to be assigned.
     package var next: UInt32
     package var oldest: UInt32
     var latestCompleted: UInt32
@@ -90,6 +91,6 @@ package struct RunningTransactions: Sendable, Hashable {
         if cursor.isShort { return nil }
     }
 
-    /// Transaction numbers begin anew after four billions.
+    /// Compares transaction IDs modulo 2^32, because they wrap around.
     package static func isBefore(_ one: UInt32, _ other: UInt32) -> Bool { Int32(bitPattern: one &- other) < 0 }
 }

@@ -1,10 +1,10 @@
-// Derives from a sequence of WAL records which transaction IDs were assigned when.
+// Tracks transaction ID assignment in a sequence of WAL records.
 
 import PatroniClusterModel
 import PatroniWAL
 
 struct TransactionHorizon {
-    /// Transactions from this ID on began after the first record that was observed.
+    /// Transactions with this ID or a later one began after the first observed record.
     private var firstCovered: UInt32?
     /// One more than the highest ID that is known to appear in the WAL before the fork. The new primary has replayed that
     /// WAL, so it assigns no lower ID.
@@ -19,7 +19,7 @@ struct TransactionHorizon {
         if let next = running.map({ $0.latestCompleted &+ 1 }) ?? afterShutdown { raiseForkXID(to: next) }
     }
 
-    /// Whether every record of the transaction was observed, provided that the WAL had no gap.
+    /// Returns whether every record of the transaction was observed, provided that the WAL had no gap.
     func covers(_ xid: UInt32) -> Bool { firstCovered.map { !RunningTransactions.isBefore(xid, $0) } ?? false }
 
     private mutating func raiseForkXID(to next: UInt32) {

@@ -1,9 +1,9 @@
-// Recently written row versions. An update or delete often identifies the old row only by its position.
+// Caches recently written row versions, because an update or delete often identifies the old row only by its position.
 
 import PatroniWAL
 
-/// The contents of a position change only through a heap record for that position. The cache is therefore correct as long as
-/// it receives every such record of a file, in order. Forgetting a page is always safe.
+/// The contents of a position change only through a heap record for that position. The cache is therefore correct as
+/// long as it receives every such record of a file, in order. Evicting a page is always safe.
 struct TupleCache {
     private struct PageID: Hashable {
         var file: RelationFile
@@ -12,7 +12,7 @@ struct TupleCache {
 
     private struct Page {
         var image: [UInt8] = []
-        /// Versions that were written after the image. Nil if the contents are unknown.
+        /// The versions that were written after the image. A nil value means that the contents are unknown.
         var tuples: [Int: HeapTuple?] = [:]
         var size = 200
     }

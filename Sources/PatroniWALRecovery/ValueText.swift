@@ -4,7 +4,7 @@ import PatroniWAL
 
 /// Text is handled as bytes in the database encoding. In every server encoding, a byte below 128 is an ASCII character.
 struct ValueText {
-    /// Text can be much longer than the stored value, for example for `1e100000`.
+    /// The maximum text length. Text can be much longer than the stored value, for example for `1e100000`.
     static let lengthLimit = 2 * RowValue.sizeLimit + 2
 
     /// Whether enum labels, which the catalog provides in UTF-8, are valid in the database encoding.
@@ -51,7 +51,7 @@ struct ValueText {
         return result
     }
 
-    /// The next value in double quotes, which the input syntax of arrays and of ranges both accept.
+    /// Returns the next value in double quotes, which the input syntax of both arrays and ranges accepts.
     private func element(_ cursor: inout DatumCursor, _ type: ValueType) -> [UInt8]? {
         let value = cursor.next(length: type.definition.length, alignment: type.definition.alignment)
         guard case .bytes(let bytes) = value, let text = text(bytes, type) else { return nil }

@@ -1,4 +1,5 @@
-// Access to requests that change something: allowlist, client certificate, password, in this order. Reading is free.
+// Authorizes requests to protected routes by allowlist, client certificate and password, in this order. Most read-only
+// routes are not protected.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -6,14 +7,14 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// The checks that the settings of `restapi` ask for.
+/// The access checks that the `restapi` settings require.
 struct AccessControl: Sendable {
     private let hasAllowlist: Bool
     private let networks: [IPNetwork]
     private let hostNames: [String]
     private let includesMembers: Bool
     private let wantsCertificate: Bool
-    /// The right value of the `Authorization` header behind `Basic `.
+    /// The expected value of the `Authorization` header after `Basic `.
     private let expected: String?
     private let time: any TimeSource
 
@@ -27,17 +28,17 @@ struct AccessControl: Sendable {
         hasAllowlist = !settings.allowlist.isEmpty
     }
 
-    /// A password or a certificate is asked for; an address alone says little about who asks.
+    /// Whether a password or a certificate is required. An address alone does not identify a client.
     var knowsClients: Bool { wantsCertificate || expected != nil }
 
-    /// Complaints about invalid entries of an allowlist; such entries match no client.
+    /// Returns an error for each invalid allowlist entry. Such entries match no client.
     static func complaints(_ allowlist: [String]) -> [String] {
         allowlist.filter { IPNetwork($0) == nil && $0.contains("/") }.map { entry in
             "restapi.allowlist: '\(entry)' is not allowed, expected an address, a network such as 10.0.0.0/8, or a host name"
         }
     }
 
-    /// Nil when the client has access; otherwise the answer to give. `countsMembers` is false where the members'
+    /// Returns the error response, or nil if the client is authorized. If `countsMembers` is false, the members'
     /// addresses neither grant nor deny access (API-028).
     func refusal(
         _ request: ServerRequest, members: [Member], countsMembers: Bool = true

@@ -1,10 +1,11 @@
-// When Patroni considers two configurations equal, so that `PUT /config` writes only changes.
+// Compares configurations as Patroni does, so that `PUT /config` writes only actual changes.
 
 import PatroniConfiguration
 import PatroniSupport
 
 extension JSONObject {
-    /// The same keys, and values that Python would write alike: `"101"` equals `101` (API-133, API-135).
+    /// Returns whether the objects have the same keys and values that Python would print identically, so `"101"` equals
+    /// `101` (API-133, API-135).
     func isWrittenLike(_ other: JSONObject) -> Bool {
         count == other.count
             && pairs.allSatisfy { pair in

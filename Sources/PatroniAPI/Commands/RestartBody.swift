@@ -1,4 +1,4 @@
-// The body of a restart request, read and checked.
+// Parses and validates the body of a restart request.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -6,13 +6,13 @@ import PatroniHA
 import PatroniHTTP
 import PatroniSupport
 
-/// The body of `POST /restart` after its checks (API-162 to API-166).
+/// The validated body of `POST /restart` (API-162 to API-166).
 struct RestartBody: Sendable, Hashable {
-    /// Nil: at once.
+    /// The scheduled time, or nil for an immediate restart.
     var schedule: ScheduledTime?
     var request = RestartRequest()
 
-    /// Throws the answer to give.
+    /// Throws the error response for an invalid body.
     init(_ body: JSONObject, now: WallTime) throws(Rejection) {
         for (key, value) in body.pairs {
             switch key {
@@ -35,11 +35,11 @@ struct RestartBody: Sendable, Hashable {
     }
 
     private static func seconds(_ value: JSON) -> Int64? {
-        // Limited to a year, so that later arithmetic can't overflow.
+        // Cap the value at one year, so that later arithmetic cannot overflow.
         SettingNumber.whole(value, unit: "s").map { min($0, 31_536_000) }
     }
 
-    /// `15.4` → 150004, `9.6.3` → 90603.
+    /// Converts a version to its numeric form: `15.4` to 150004, and `9.6.3` to 90603.
     private static func version(_ value: JSON) throws(Rejection) -> Int {
         guard let text = value.string else { throw Rejection(400, "Invalid PostgreSQL version: \(value.text())") }
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
@@ -54,11 +54,11 @@ struct RestartBody: Sendable, Hashable {
     }
 }
 
-/// A request that is refused: the status and the message for the client.
+/// A rejected request, with the status and the message for the client.
 struct Rejection: Error, Sendable, Hashable {
     var status: Int
     var text: String
-    /// The possible candidates, where they are known. Clients compare the whole text, so they are kept beside it.
+    /// The possible candidates, if known. They are separate from the message because clients match its exact text.
     var candidates: [MemberName] = []
 
     init(_ status: Int, _ text: String, candidates: [MemberName] = []) {
@@ -73,9 +73,9 @@ struct Rejection: Error, Sendable, Hashable {
     }
 }
 
-/// Times that clients schedule an action for.
+/// Parses the time for which a client schedules an action.
 enum Schedule {
-    /// The time needs a zone, and must not be past (API-144 to API-146, API-166).
+    /// The time must include a time zone and must not be in the past (API-144 to API-146, API-166).
     static func parse(_ value: JSON, for action: String, now: WallTime) throws(Rejection) -> ScheduledTime {
         guard let parsed = value.string.flatMap(Self.read) else {
             throw Rejection(
@@ -89,7 +89,7 @@ enum Schedule {
         return schedule
     }
 
-    /// A zone's abbreviation behind the time is ambiguous, so it counts as no zone.
+    /// A trailing time zone abbreviation is ambiguous, so it is treated as no time zone.
     private static func read(_ text: String) -> TimeText? {
         if let found = TimeText(text) { return found }
         let words = text.split(separator: " ")

@@ -1,4 +1,5 @@
-// Moves leadership on request: reads the request, checks whether it is possible, writes the failover key, waits.
+// Handles switchover and failover requests: validates the request, checks the candidates, writes the failover key, and
+// waits for the result.
 
 import Logging
 import PatroniClusterModel
@@ -8,14 +9,14 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// A checked body of `POST /switchover` or `POST /failover` (API-136 to API-146).
+/// The validated body of `POST /switchover` or `POST /failover` (API-136 to API-146).
 struct SwitchoverRequest: Sendable, Hashable {
     enum Action: String, Sendable {
         case switchover
         case failover
 
         var title: String { self == .switchover ? "Switchover" : "Failover" }
-        /// "switched", "failed": the first word of the result.
+        /// The verb for the result message: "switched" or "failed".
         var done: String { self == .switchover ? "switched" : "failed" }
     }
 
@@ -24,7 +25,7 @@ struct SwitchoverRequest: Sendable, Hashable {
     var candidate: MemberName?
     var scheduledAt: ScheduledTime?
 
-    /// Checks a body in Patroni's order, so that of several mistakes the same one is reported.
+    /// Validates the body in the same order as Patroni, so that the same error is reported if there are several.
     init(_ action: Action, body: JSONObject, isPaused: Bool, now: WallTime) throws(Rejection) {
         leader = Self.name(body, "leader")
         candidate = Self.name(body, "candidate") ?? Self.name(body, "member")
@@ -47,14 +48,14 @@ struct SwitchoverRequest: Sendable, Hashable {
         if leader == candidate { throw Rejection(400, "Switchover target and source are the same") }
     }
 
-    /// Any JSON value is compared with the members' names: a number may be a name (API-148).
+    /// Accepts any JSON value as a member name, because a name can be a number (API-148).
     private static func name(_ body: JSONObject, _ key: String) -> MemberName? {
         guard let value = body[key], !value.isFalsy else { return nil }
         return MemberName(value.string ?? value.text())
     }
 }
 
-/// Carries out a switchover through the failover key and the loop.
+/// Performs a switchover by writing the failover key, which the HA loop acts on.
 struct SwitchoverCommand: Sendable {
     /// The cluster before the request.
     let cluster: Cluster
@@ -83,7 +84,8 @@ struct SwitchoverCommand: Sendable {
         }
     }
 
-    /// Members that could take over, judged by the store alone; or why there is none (API-148 to API-152).
+    /// Returns the members that could take over according to the DCS alone. Throws if there is none (API-148 to
+    /// API-152).
     private func candidates(for request: SwitchoverRequest) throws(Rejection) -> [Member] {
         if let leader = request.leader, cluster.leader?.name != leader {
             throw Rejection(412, "leader name does not match")
@@ -115,7 +117,7 @@ struct SwitchoverCommand: Sendable {
             return false
         }
         let peers = await backend.peerStatus(of: members)
-        // Judged by the members' own status (API-153).
+        // Evaluate the candidates by their own reported status (API-153).
         let candidacy = Candidacy(nil, settings)
         if !peers.contains(where: { candidacy.lastingObstacle(for: $0) == nil }) {
             throw Rejection(
@@ -134,7 +136,8 @@ struct SwitchoverCommand: Sendable {
         return await waitForResult(request)
     }
 
-    /// Waits until another member leads, the failover key is gone, or the time is up (API-155 to API-159).
+    /// Waits until another member is the leader, the failover key is removed, or the timeout expires (API-155 to
+    /// API-159).
     private func waitForResult(_ request: SwitchoverRequest) async -> ServerResponse {
         let patience = max(.seconds(10), settings.loopWait)
         let deadline = time.now + patience + patience
@@ -157,7 +160,7 @@ struct SwitchoverCommand: Sendable {
         return "Successfully \(request.action.done) over to \"\(winner)\""
     }
 
-    /// The value as Patroni's log shows it.
+    /// Formats the value as it appears in Patroni's log.
     private static func shown(_ value: JSON?) -> String {
         switch value {
         case nil, .null?: "None"

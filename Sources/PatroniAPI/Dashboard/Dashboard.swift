@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Events are made once for all viewers, and only while there are any. dashboard.html explains the fields.
+/// Produces the events once for all viewers, and only while there are viewers. dashboard.html documents the fields.
 actor Dashboard {
     private let status: StatusHolder
     private let fresh: FreshStatus
@@ -17,15 +17,15 @@ actor Dashboard {
 
     private var viewers: [Int: AsyncStream<[UInt8]>.Continuation] = [:]
     private var lastViewer = 0
-    /// What all viewers have been sent.
+    /// The state that was last sent to all viewers.
     private var told = JSONObject()
     private var toldAt = Moment(nanoseconds: 0)
     private var samples = SampleRing()
     private var peers = PeerNews()
     private var missed = MissedMembers()
-    /// The last cluster read from the store, which may be silent now.
+    /// The last cluster state read from the DCS, which might currently be unreachable.
     private var lastCluster: Cluster?
-    /// Whether writes succeed here, if this member leads.
+    /// The result of the write probe on this member, if it is the leader.
     private var ownWrites: WriteReport?
     private var isAsking = false
     private var sampling: Task<Void, Never>?
@@ -44,24 +44,24 @@ actor Dashboard {
         watching?.cancel()
     }
 
-    // MARK: the page
+    // MARK: Page
 
-    /// The page's own policy says which script may run. No site may put it into a frame, where it could trick an
-    /// operator into a click.
+    /// The page's own policy restricts which script can run. Framing is forbidden to prevent clickjacking.
     static let page = ServerResponse(
         status: 200, contentType: "text/html; charset=utf-8",
         headers: [("Cache-Control", "no-store"), ("Content-Security-Policy", "frame-ancestors 'none'")],
         body: PackageResources.dashboard_html)
 
-    // MARK: viewers
+    // MARK: Viewers
 
-    /// The whole state first, then its changes.
+    /// Returns a stream with the complete state followed by its changes.
     func events() async -> AsyncStream<[UInt8]> {
         if viewers.isEmpty {
             await catchUp()
             told = await look()
         }
-        // A viewer that falls behind would miss a change for good: its connection ends, and the page starts again.
+        // A viewer that falls behind would permanently miss a change, so its connection is closed and the page
+        // reconnects.
         let (stream, viewer) = AsyncStream.makeStream(of: [UInt8].self, bufferingPolicy: .bufferingOldest(8))
         lastViewer += 1
         let number = lastViewer
@@ -75,8 +75,8 @@ actor Dashboard {
         return stream
     }
 
-    /// What members said to earlier viewers may be long past. A member that hangs must not hold up the page for long: a write
-    /// that does not get through is known after four seconds.
+    /// Discards the peer data from earlier viewers, which might be stale, and polls again. The wait is limited so that
+    /// a hanging member does not delay the page for long. A blocked write is detected after four seconds.
     private func catchUp() async {
         (peers, ownWrites, lastCluster) = (PeerNews(), nil, nil)
         _ = await look()
@@ -92,7 +92,7 @@ actor Dashboard {
             let now = await look()
             var news = JSONObject(now.pairs.filter { told[$0.key] != $0.value }.map { ($0.key, $0.value) })
             told = now
-            // An event is due even without a change: the page takes silence for a dead agent.
+            // Send an event even if nothing changed, because the page treats a lack of events as a dead agent.
             if news.isEmpty, time.now - toldAt < .milliseconds(1800) { continue }
             news["at"] = .string(time.wallTime.iso8601())
             tell(news)
@@ -112,13 +112,13 @@ actor Dashboard {
         Array("data: \(JSON.object(fields).text())\n\n".utf8)
     }
 
-    // MARK: the state
+    // MARK: State
 
     private func look() async -> JSONObject {
         let picture = await fresh.picture(since: time.now - .seconds(1), patience: .milliseconds(500)).snapshot
         let log = await backend.flightLog()
         let etcd = await EtcdReport.read(scope: picture.scope, by: picture.name, time: time)
-        // While the store is silent, the first viewer starts from the last cluster that the loop has read.
+        // If the DCS is unreachable, the first viewer starts from the last cluster state that the HA loop read.
         if let cluster = picture.cluster ?? (lastCluster == nil ? picture.lastCluster : nil) {
             lastCluster = cluster
             missed.look(at: cluster, time.wallTime)
@@ -130,7 +130,7 @@ actor Dashboard {
         ).fields
     }
 
-    /// Runs beside the events, so that a silent member doesn't delay them.
+    /// Polls the other members in the background, so that an unresponsive member does not delay the events.
     private func askOthers(_ picture: StatusSnapshot) {
         guard !isAsking, let cluster = lastCluster, peers.areOld(at: time.now) else { return }
         isAsking = true
@@ -147,7 +147,7 @@ actor Dashboard {
         }
     }
 
-    // MARK: the last hour
+    // MARK: History of the last hour
 
     private func beginSampling() {
         sampling = Task { [weak self, time] in

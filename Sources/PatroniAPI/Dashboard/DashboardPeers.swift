@@ -1,4 +1,4 @@
-// Asks the other members on behalf of the dashboard.
+// Polls the other members for the dashboard.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -10,8 +10,8 @@ struct DashboardPeers {
     let backend: any APIBackend
     let time: any TimeSource
 
-    /// Asks all members at once, and only those that lead or take writes whether writes succeed. Answers that are not requested
-    /// again stay as they were.
+    /// Queries all members concurrently. Only the leader and members that accept writes are queried for a write probe.
+    /// Data that is not requested again keeps its previous value.
     func ask(
         _ members: [Member], leader: MemberName?, known: [MemberName: MemberAnswer], withStories: Bool
     ) async -> [MemberName: MemberAnswer] {

@@ -1,4 +1,4 @@
-// The cluster's state at one moment, in the dashboard's fields.
+// Converts a snapshot of the cluster state into the dashboard's fields.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -8,7 +8,7 @@ import PatroniSupport
 
 struct DashboardView {
     let snapshot: StatusSnapshot
-    /// The last cluster read from the store.
+    /// The last cluster state read from the DCS.
     let cluster: Cluster?
     let log: FlightLog
     let peers: PeerNews
@@ -25,7 +25,7 @@ struct DashboardView {
         answers[snapshot.name] = MemberAnswer(status: .page(status), why: .object(why), writes: writes)
         let cluster = snapshot.cluster == nil ? cluster?.asTold(by: answers) : cluster
         let assessment = assessment(cluster, answers)
-        // The time of the answer would make each event differ.
+        // Omit the response time, which would make every event differ.
         why["at"] = nil
         why["remembered"] = nil
         why["etcd"] = nil
@@ -45,7 +45,7 @@ struct DashboardView {
         return out
     }
 
-    /// The times are by this member's own clock.
+    /// Assesses the cluster. All times are measured on this member's clock.
     private func assessment(_ cluster: Cluster?, _ answers: [MemberName: MemberAnswer]) -> Assessment {
         Assessment(
             ClusterFacts(
@@ -54,13 +54,14 @@ struct DashboardView {
                 answers: answers, gone: gone))
     }
 
-    /// From the new leader's record, and from the others' as they saw the change.
+    /// The leader changes from this member's flight record and from those of the other members.
     private var changes: [JSON] {
         let stories = log.stories.filter(\.isLeaderChange).map(\.json) + peers.leaderChanges
         return stories.sorted { ($0["began"]?.string ?? "") < ($1["began"]?.string ?? "") }.map(JSON.object)
     }
 
-    /// Exact for this member; for another leader a `ttl` after its last contact with the store. Null when unknown.
+    /// The expiry of the leader lock, or null if it is unknown. It is exact if this member is the leader. For another
+    /// leader it is `ttl` after that leader's last contact with the DCS.
     private var lease: JSON {
         guard let cluster, !cluster.isUnlocked, let leader = cluster.leader else { return .null }
         let ttl = snapshot.settings.ttl
@@ -69,7 +70,7 @@ struct DashboardView {
             ? snapshot.leaderUntil.map { wallTime + ($0 - now) }
             : peers.storeSeen[leader.name].map { $0 + ttl }
         guard let end else { return .null }
-        // Rounded to the second, or each event would differ.
+        // Round to whole seconds, because otherwise every event would differ.
         let until = WallTime(secondsSince1970: end.secondsSince1970)
         return ["until": .string(until.iso8601()), "ttl": .int(ttl.wholeSeconds)]
     }
@@ -92,7 +93,7 @@ struct DashboardView {
 }
 
 extension Assessment.Member {
-    /// What the page adds to the member's row of `GET /cluster`.
+    /// The fields that the dashboard adds to the member's row of `GET /cluster`.
     fileprivate var json: JSONObject {
         var out: JSONObject = ["leads": .bool(leads), "silent": .bool(isSilent), "candidate": .bool(isCandidate)]
         if level != .good { out["level"] = level == .bad ? "bad" : "warn" }

@@ -1,4 +1,4 @@
-// The other members' answers while the dashboard has viewers.
+// Caches the other members' responses while the dashboard has viewers.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -6,8 +6,8 @@ import PatroniSupport
 
 struct PeerNews {
     private(set) var answers: [MemberName: MemberAnswer] = [:]
-    /// When the store last answered each member. A member that has been silent since before the first viewer came gets
-    /// the time of the first poll, as it may have reached the store just before.
+    /// When each member last reached the DCS. A member that has been unresponsive since before the first viewer
+    /// connected gets the time of the first poll, because it might have reached the DCS just before.
     private(set) var storeSeen: [MemberName: WallTime] = [:]
     private var askedAt: Moment?
     private var storiesAt: Moment?
@@ -15,7 +15,8 @@ struct PeerNews {
 
     func areOld(at now: Moment) -> Bool { askedAt.map { now - $0 > .seconds(2) } ?? true }
 
-    /// Stories are long, so they are read less often, and again after a change of timeline.
+    /// Returns true if the members' `/why` pages are due, and records that they are being requested. They are large, so
+    /// they are read less often, and again after a timeline change.
     mutating func needsStories(on timeline: Timeline?, at now: Moment) -> Bool {
         if let storiesAt, now - storiesAt < .seconds(6), timeline == self.timeline { return false }
         (storiesAt, self.timeline) = (now, timeline)

@@ -1,4 +1,4 @@
-// The last hour in samples, for the dashboard's plots.
+// Keeps samples of the last hour for the dashboard's charts.
 
 import PatroniClusterModel
 import PatroniPorts
@@ -10,7 +10,7 @@ struct SampleRing {
 
     private(set) var all: [JSON] = []
 
-    /// Uses only what the loop has published: no server is asked for a sample.
+    /// Adds a sample. It uses only the status that the HA loop has published, and queries no server.
     mutating func add(_ snapshot: StatusSnapshot, at now: WallTime) -> JSON {
         var sample: JSONObject = ["t": .int(now.secondsSince1970), "leader": .null, "wal": .null]
         if let cluster = snapshot.cluster {

@@ -1,4 +1,4 @@
-// Reads what the service patroni-care of this machine has seen of etcd.
+// Reads the etcd status that this node's patroni-care service has recorded.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -7,7 +7,7 @@ import PatroniSupport
 import SystemPackage
 
 extension EtcdReport {
-    /// Nil where `patroni init` or `join` has set up no etcd.
+    /// Returns nil on a node where neither `patroni init` nor `patroni join` has set up etcd.
     package static func read(scope: String, by member: MemberName, time: any TimeSource) async -> EtcdReport? {
         let json = await offPool { () -> JSON? in
             guard let bytes = try? FileReading.bytes(FilePath(path(scope: scope))) else { return .none }

@@ -1,5 +1,5 @@
-// This member's present status: what the loop has published, combined with PostgreSQL's answer, which is asked for at
-// most a few times a second however many clients there are.
+// Provides this member's current status by combining the status that the HA loop has published with a PostgreSQL query.
+// The query runs at most a few times per second, regardless of the number of clients.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -8,18 +8,18 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Clients that ask at the same time share one question to PostgreSQL, and there is never a second one beside it: a
-/// thousand clients, or a server that hangs, cost one question.
+/// Concurrent clients share one PostgreSQL query, and only one query runs at a time. A thousand clients or a hanging
+/// server therefore cost only one query.
 final class FreshStatus: Sendable {
-    /// How long one answer serves all clients.
+    /// How long one query result is reused for all clients.
     static let lifetime: Duration = .milliseconds(100)
 
     private struct State {
         var reading: ServerReading?
-        /// Completed when the current question to PostgreSQL is answered.
+        /// Completes when the running PostgreSQL query returns.
         var question: PendingAnswer<Void>?
         var picture: StatusPicture?
-        /// The number of the loop's status that `picture` was made of.
+        /// The sequence number of the published status from which `rendered` was built.
         var number = 0
     }
 
@@ -34,21 +34,20 @@ final class FreshStatus: Sendable {
         self.time = time
     }
 
-    /// Returns without waiting; nil when PostgreSQL has to be asked first.
+    /// Returns the cached status without waiting, or nil if PostgreSQL has to be queried first.
     func atOnce(at now: Moment) -> StatusPicture? { picture(since: now - Self.lifetime) }
 
-    /// The status with an answer to a question asked at `since` or later. When PostgreSQL doesn't answer within
-    /// `patience`, the status without it.
+    /// Returns the status based on a query that was sent at or after `since`. If PostgreSQL does not respond within the
+    /// timeout, the status lacks that result.
     func picture(since: Moment, patience: Duration) async -> StatusPicture {
         let end = time.now + patience
         while true {
             if let picture = picture(since: since) { return picture }
-            // A question that was sent too early for this caller is still waited for: there is never a second one beside
-            // it.
+            // Wait even for a query that was sent too early for this caller, because only one query runs at a time.
             guard let question = question(since: since) else { continue }
             guard await question.value(by: end, time: time) != nil else { break }
         }
-        // An answer older than three seconds is no longer a status.
+        // A result older than three seconds is too stale to report.
         if let picture = picture(since: time.now - .seconds(3)) { return picture }
         let silence = ServerReading(status: .unresponsive("PostgreSQL gives no answer"), asked: time.now)
         return StatusPicture(board.current.with(silence))
@@ -70,7 +69,8 @@ final class FreshStatus: Sendable {
         }
     }
 
-    /// The current question, or a new one. Nil: a recent enough answer has arrived since the caller looked.
+    /// Returns the running query or starts a new one. Returns nil if a recent enough result has arrived since the
+    /// caller checked.
     private func question(since: Moment) -> PendingAnswer<Void>? {
         let (question, isNew): (PendingAnswer<Void>?, Bool) = state.withLock { state in
             if let question = state.question { return (question, false) }
@@ -94,7 +94,7 @@ final class FreshStatus: Sendable {
     }
 }
 
-/// This member's status at one moment, and the pages made of it.
+/// A snapshot of this member's status, with a cache of the pages rendered from it.
 final class StatusPicture: Sendable {
     enum Page: Hashable { case status, metrics }
 
@@ -108,8 +108,8 @@ final class StatusPicture: Sendable {
 
     init(_ snapshot: StatusSnapshot) { self.snapshot = snapshot }
 
-    /// The page as it is now. One made a moment ago is used again, but not for longer: leases and failsafe mode end by
-    /// the clock.
+    /// Returns the body of a page. A rendered page is reused only briefly, because leases and failsafe mode expire with
+    /// time.
     func body(_ page: Page, at now: Moment, writes: WriteReport? = nil) -> [UInt8] {
         pages.withLock { pages in
             if let made = pages[page], now - made.at < FreshStatus.lifetime { return made.body }

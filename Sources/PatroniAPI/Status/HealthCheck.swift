@@ -1,4 +1,5 @@
-// Health checks: from a snapshot, the time and a path to 200 or 503. Load balancers rely on the status alone.
+// Evaluates health checks: maps a status snapshot, the time and a path to 200 or 503. Load balancers use only the
+// status code.
 
 import Glibc
 import PatroniClusterModel
@@ -8,7 +9,7 @@ import PatroniSupport
 
 /// The rules of all health checks, without I/O.
 struct HealthCheck: Sendable {
-    /// A check's query; the first value of each key counts.
+    /// The query parameters of a check. Only the first value of each key is used.
     typealias Query = [(name: String, value: String)]
 
     private let snapshot: StatusSnapshot
@@ -21,12 +22,12 @@ struct HealthCheck: Sendable {
         server = ServerSummary(snapshot, now: now)
     }
 
-    /// Checks that the lease answers, whatever PostgreSQL says.
+    /// Returns whether the check depends on the lease rather than on the state of PostgreSQL.
     static func asksWhoLeads(_ path: String) -> Bool {
         path == "/" || path.has("leader") || path.has("master") || path.has("primary") || path.has("read-write")
     }
 
-    /// True is 200, false is 503. Paths match by substring, in this order (API-035 to API-046, API-192).
+    /// Returns true for 200 and false for 503. Paths match by substring, in this order (API-035 to API-046, API-192).
     func passes(_ path: String, _ query: Query = []) -> Bool {
         let path = path == "/" ? "/primary" : path
         let leader = leaderChecks
@@ -44,7 +45,7 @@ struct HealthCheck: Sendable {
         if path.has("replica") { return replica() }
         if path.has("read-only"), !path.has("sync"), !path.has("quorum") { return leads || replica() }
         if path.has("health") { return server.isRunning }
-        // Only the store says which standbys are synchronous (API-046, API-199).
+        // Only the DCS records which standbys are synchronous (API-046, API-199).
         guard snapshot.cluster != nil else { return false }
         switch path {
         case "/sync", "/synchronous": return server.isSyncStandby && replica()
@@ -56,7 +57,7 @@ struct HealthCheck: Sendable {
         }
     }
 
-    // MARK: leader
+    // MARK: Leader checks
 
     private struct LeaderChecks {
         var isLeader = false
@@ -67,7 +68,7 @@ struct HealthCheck: Sendable {
     }
 
     private var leaderChecks: LeaderChecks {
-        // In maintenance mode without the store no lease is renewed, so the server's own role decides (API-051).
+        // In maintenance mode without the DCS, no lease is renewed, so the role of PostgreSQL decides (API-051).
         if snapshot.cluster == nil, snapshot.settings.isPaused {
             return LeaderChecks(
                 isLeader: server.role == .primary || server.role == .standbyLeader,
@@ -83,9 +84,10 @@ struct HealthCheck: Sendable {
             forbidsReplica: true)
     }
 
-    // MARK: replica
+    // MARK: Replica checks
 
-    /// A running standby that takes load and is close enough to the leader (API-047 to API-050).
+    /// Returns whether this is a running replica that accepts load-balanced traffic and is within the lag limit
+    /// (API-047 to API-050).
     private func isReplica(_ query: Query, _ leader: LeaderChecks) -> Bool {
         guard !leader.forbidsReplica, server.role == .replica, server.isRunning,
             !snapshot.tags.excludesLoadBalancing
@@ -100,11 +102,11 @@ struct HealthCheck: Sendable {
     private func isLagging(from position: LSN, limit: Int64) -> Bool {
         let leader = snapshot.leaderPosition(server)
         guard leader != .zero else { return false }
-        // Signed arithmetic: a negative limit is allowed and means "never close enough".
+        // Use signed arithmetic, because a negative limit is allowed and makes the check fail.
         return leader.number.subtractingReportingOverflow(position.number).partialValue > limit
     }
 
-    /// Every `tag_<name>=<value>` must be met (API-053).
+    /// Returns whether every `tag_<name>=<value>` parameter matches (API-053).
     private func hasTags(_ query: Query) -> Bool {
         var seen: Set<String> = []
         for (name, value) in query where name.hasPrefix("tag_") && seen.insert(name).inserted {
@@ -121,9 +123,10 @@ struct HealthCheck: Sendable {
         }
     }
 
-    // MARK: probes
+    // MARK: Probes
 
-    /// `/liveness`: whether the loop still runs. A replica may be late by twice as much (API-056).
+    /// The result of `/liveness`: whether the HA loop is still running. A replica is allowed twice the delay of a
+    /// primary (API-056).
     var isAlive: Bool {
         if snapshot.settings.isPaused { return true }
         let isPrimary = snapshot.role == .primary && snapshot.server.hasPostmaster
@@ -131,9 +134,9 @@ struct HealthCheck: Sendable {
         return now < snapshot.nextTurn + patience
     }
 
-    /// `/readiness`: nil when ready, otherwise the reason for the agent's log (API-057 to API-059). A leader whose
-    /// PostgreSQL has ended or doesn't answer keeps its label until its lease ends; not being ready takes it out of
-    /// Services at once.
+    /// Evaluates `/readiness`. Returns the reason to log, or nil if the member is ready (API-057 to API-059). A leader
+    /// whose PostgreSQL is down or unresponsive keeps its label until its lease expires, but failing this probe removes
+    /// it from Services immediately.
     func whyNotReady(_ query: Query = []) -> String? {
         if leaderChecks.isLeader { return server.isRunning ? nil : "PostgreSQL of the leader is \(server.stateText)" }
         if snapshot.state != .running { return "PostgreSQL is not running" }
@@ -156,6 +159,6 @@ struct HealthCheck: Sendable {
 }
 
 extension String {
-    /// Compares bytes. `contains` compares characters, which takes longer than all the rest of a health check.
+    /// Searches by bytes. `contains` compares characters, which takes longer than the rest of a health check.
     fileprivate func has(_ word: String) -> Bool { withCString { strstr($0, word) != nil } }
 }

@@ -7,7 +7,7 @@ import PatroniPorts
 import PatroniSupport
 
 enum Metrics {
-    /// `writes`: whether writes get through; nil unless this member is a primary.
+    /// `writes` is the result of the write probe. It is nil unless this member is a primary.
     static func text(_ snapshot: StatusSnapshot, now: Moment, writes: WriteReport? = nil) -> String {
         let server = ServerSummary(snapshot, now: now)
         var page = Page(labels: "{scope=\"\(escaped(snapshot.scope))\",name=\"\(escaped(snapshot.name.text))\"}")
@@ -124,8 +124,8 @@ enum Metrics {
             "patroni_is_paused", "Value is 1 if auto failover is disabled, 0 otherwise.", snapshot.settings.isPaused)
     }
 
-    /// Only where standbys may take over early: otherwise the page is the same as Patroni's. Alerts tell synchronous clusters by
-    /// their gauge, so asynchronous ones have another.
+    /// Adds the sealed failover metrics only if that feature can apply, so that the page otherwise matches Patroni's.
+    /// Alerts identify synchronous clusters by their gauge, so asynchronous clusters use a different one.
     private static func addSealing(_ snapshot: StatusSnapshot, to page: inout Page) {
         guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways else { return }
         let isPossible = snapshot.cluster.map { $0.reportedSealingObstacle(snapshot.settings) == nil } ?? false
@@ -180,14 +180,14 @@ enum Metrics {
         }
     }
 
-    /// `4.1.5` → `040105`; the leading zero stays (API-102, API-209).
+    /// Converts `4.1.5` to `040105`, keeping the leading zero (API-102, API-209).
     private static func paddedVersion(_ version: String) -> String {
         version.split(separator: ".").map { part in
             String(repeating: "0", count: max(0, 2 - part.count)) + part
         }.joined()
     }
 
-    /// Seconds since 1970 with a fraction, `0` when there is no time.
+    /// Formats a time as fractional seconds since 1970, or `0` if it is nil.
     private static func epoch(_ time: WallTime?) -> String {
         time.map { String(Double($0.microseconds) / 1_000_000) } ?? "0"
     }

@@ -1,4 +1,4 @@
-// `GET /why`: this member's last changes, with their reasons. Patroni has no such page.
+// `GET /why`: this member's recent state changes and their reasons. Patroni has no such endpoint.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -6,14 +6,14 @@ import PatroniHA
 import PatroniPorts
 import PatroniSupport
 
-/// The last changes as a page for programs and one for people.
+/// Renders the recent state changes as JSON or as plain text.
 struct WhyPage: Sendable {
     var snapshot: StatusSnapshot
     var log: FlightLog
     var now: WallTime
     var etcd: EtcdReport?
 
-    /// How many single changes are listed beside the stories.
+    /// The number of individual changes that are listed in addition to the summaries.
     static let recent = 20
 
     var json: JSONObject {
@@ -31,7 +31,7 @@ struct WhyPage: Sendable {
         out["last_leader_change"] = stories.last(where: \.isLeaderChange).map { .object($0.json) } ?? .null
         out["last_failure"] = lastFailure.map { .object($0) } ?? .null
         if let lost = snapshot.loss {
-            // Without the names of tables: this page asks for no login.
+            // Table names are omitted, because this endpoint requires no authentication.
             out["lost"] = [
                 "at": .string(lost.at.iso8601()), "timeline": .int(Int64(lost.timeline.rawValue)),
                 "fork": .string("\(lost.fork)"),
@@ -45,17 +45,18 @@ struct WhyPage: Sendable {
         return out
     }
 
-    /// The members and settings as they were read last: with them `patronictl` finds the members while the store is silent.
+    /// The members and settings as last read. `patronictl` uses them to find the members while the DCS is unreachable.
     private var remembered: JSONObject? {
         guard let cluster = snapshot.cluster ?? snapshot.lastCluster else { return nil }
         var settings = cluster.configuration?.values ?? JSONObject()
-        // Only what a cluster is judged by.
+        // Keep only the settings that are needed to assess the cluster.
         for name in ["postgresql", "slots", "ignore_slots"] { settings[name] = nil }
         let members = cluster.members.compactMap { member in member.apiURL.map { (member.name.text, JSON.string($0)) } }
         return ["members": .object(JSONObject(members)), "settings": .object(settings)]
     }
 
-    /// In synchronous mode and with `sealed_failover: always`: whether sealed failover is possible, or why a failover has to wait for the lease.
+    /// Whether sealed failover is possible, or why a failover has to wait for the lease. It is reported in synchronous
+    /// mode and with `sealed_failover: always`.
     private var sealing: JSONObject? {
         guard snapshot.settings.isSynchronous || snapshot.settings.sealsAlways, let cluster = snapshot.cluster else {
             return nil
@@ -64,7 +65,7 @@ struct WhyPage: Sendable {
         return ["possible": .bool(obstacle == nil), "obstacle": obstacle.map { .string("\($0)") } ?? .null]
     }
 
-    /// The last task that failed, for the client that ordered it.
+    /// The last failed job, for the client that requested it.
     private var lastFailure: JSONObject? {
         for entry in log.entries.reversed() {
             guard case .ended(let job, .failed(let why), _) = entry.event else { continue }
@@ -80,8 +81,8 @@ struct WhyPage: Sendable {
         rewindTrouble ?? lastCycleTrouble ?? snapshot.duplicateWarning.map { ReportedTrouble($0) }
     }
 
-    /// The last turn's result, when it is one that an operator should know of. A comparison of timelines, or the next attempt to
-    /// start PostgreSQL, does not end the trouble that it belongs to.
+    /// The reason of the last HA cycle, if it is a warning. A timeline comparison or another attempt to start
+    /// PostgreSQL does not clear the warning that led to it.
     private var lastCycleTrouble: ReportedTrouble? {
         for case let turn? in log.entries.reversed().map(\.turn) {
             guard let reason = turn.steps.last?.verdict.decision.reason else { return nil }
@@ -93,7 +94,7 @@ struct WhyPage: Sendable {
         return nil
     }
 
-    /// One line, the outcome, for each of the last changes.
+    /// One line with the outcome of each recent change.
     private var recentLines: [Story.Line] {
         log.entries.suffix(Self.recent).compactMap { $0.lines(after: $0.turn).last }
     }

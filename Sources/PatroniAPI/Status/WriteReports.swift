@@ -1,14 +1,16 @@
-// Whether writes succeed: tried at most every few seconds, however many clients ask.
+// Caches the results of write probes, so that a probe runs at most every few seconds regardless of the number of
+// clients.
 
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// A trial costs a connection, and a write a few bytes of WAL, which an idle cluster would otherwise not archive. So each kind
-/// of trial is cached on its own: `.looking` never triggers a write.
+/// A probe costs a connection, and a write also costs a few bytes of WAL that an idle cluster would otherwise not
+/// archive. Each kind of probe is therefore cached separately, and the read-only kind never triggers a write.
 actor WriteReports {
-    /// How long a report is cached. Short, because an operator who has just fixed something asks again at once.
+    /// How long a report is cached. It is short, because an administrator who has just fixed a problem checks again
+    /// immediately.
     private static let lifetime: Duration = .seconds(2)
 
     private let backend: any APIBackend
@@ -21,7 +23,7 @@ actor WriteReports {
         self.time = time
     }
 
-    /// Nil: this member is not a primary.
+    /// Returns a recent report, or nil if this member is not a primary.
     func newest(_ kind: WriteTrialKind = .writing) async -> WriteReport? {
         if let last = last[kind], time.now - last.at < Self.lifetime { return last.report }
         if let question = questions[kind] { return await question.value }

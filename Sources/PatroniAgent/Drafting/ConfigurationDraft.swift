@@ -1,4 +1,5 @@
-// A first configuration file: it holds what can be found out, and `#FIXME` where only the operator knows (CFG-306 to CFG-317).
+// Generates an initial configuration file with the values that can be detected, and `#FIXME` for those that the
+// administrator must supply (CFG-306 to CFG-317).
 
 import Glibc
 import PatroniConfiguration
@@ -10,11 +11,12 @@ struct ConfigurationDraft {
     static let gap = "#FIXME"
 
     var tree: JSONObject
-    /// What is to be done besides filling the gaps, one comment each.
+    /// Further steps for the administrator, each written as a comment.
     var notes: [String] = []
 
-    /// For a new cluster on this machine. `address`: where other machines reach it; nil: the file names its host name, and it
-    /// listens everywhere. `version`: PostgreSQL's major one, nil when it isn't installed yet (CFG-308).
+    /// Creates a draft for a new cluster on this host. `address` is the address at which other hosts reach it. If it is
+    /// nil, the draft uses the host name and listens on all addresses. `version` is the major version of PostgreSQL, or
+    /// nil if it is not installed (CFG-308).
     init(host: String = Machine.hostName, address: String?, version: Int? = nil, programs: FilePath = "") {
         let (own, listen) = (address ?? host, address ?? "0.0.0.0")
         let version = version ?? .max
@@ -24,7 +26,7 @@ struct ConfigurationDraft {
         var parameters = JSONObject(
             ControlledParameter.all.compactMap { parameter in parameter.fallback.map { (parameter.name, $0) } })
         parameters["wal_level"] = "replica"
-        // From PostgreSQL 19 on the default is 128, as locks are counted otherwise.
+        // From PostgreSQL 19 on, the default is 128 because locks are counted differently.
         if version < 19 || version == .max { parameters["max_locks_per_transaction"] = 64 }
         if version < 13 { parameters["wal_keep_segments"] = 8 } else { parameters["wal_keep_size"] = "128MB" }
         tree = [
@@ -59,7 +61,7 @@ struct ConfigurationDraft {
         if !stores.contains(where: { tree[$0] != nil }) { tree["etcd3"] = ["host": .string(Self.gap)] }
     }
 
-    /// Sections in the order in which people read them.
+    /// The file contents, with the sections in a natural reading order.
     var text: String {
         let order = ["scope", "namespace", "name", "log", "restapi", "ctl"]
         let last = ["bootstrap", "postgresql", "watchdog", "tags"]
@@ -75,7 +77,7 @@ struct ConfigurationDraft {
             """
     }
 
-    /// Without a path the file goes to standard output. It may hold passwords, so only its owner can read it.
+    /// Writes the file, or prints it if `path` is nil. It can contain passwords, so only its owner can read it.
     func write(to path: FilePath?) throws(FileError) {
         guard let path else { return Output.write(text, to: STDOUT_FILENO) }
         var folder = FilePath(root: path.root)

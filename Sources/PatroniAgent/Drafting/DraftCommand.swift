@@ -1,4 +1,5 @@
-// `patroni --generate-sample-config` and `--generate-config`: finds out what it can about this machine, and writes it down.
+// Implements `patroni --generate-sample-config` and `--generate-config`, which inspect this host and write a
+// configuration file.
 
 import PatroniConfiguration
 import PatroniHTTP
@@ -10,7 +11,7 @@ import SystemPackage
 struct DraftCommand {
     enum Source {
         case nothing
-        /// A server that runs here, and how to log in to it.
+        /// A running local server, with an optional connection string.
         case server(String?)
     }
 
@@ -37,14 +38,16 @@ struct DraftCommand {
         try draft.write(to: path)
     }
 
-    /// Where other machines reach this one. Debian gives a machine's own name to the loopback, which no other machine reaches.
+    /// Returns the address at which other hosts reach this one. Loopback addresses are skipped, because Debian maps the
+    /// host name to one.
     private static func address() async -> String? {
         let addresses = await HostResolver.addresses(of: Machine.hostName, by: SystemTime().now + .seconds(5))
             .filter { !$0.hasPrefix("127.") && $0 != "::1" && !$0.hasPrefix("fe80") }
         return addresses.first { !$0.contains(":") } ?? addresses.first.map { "[\($0)]" }
     }
 
-    /// The password goes into the file, so the user is asked for it even when the server isn't (CFG-310).
+    /// Builds the connection string. The password is written to the file, so the user is prompted for it even if the
+    /// server does not require it (CFG-310).
     private func login(_ text: String?) async throws -> ConnectionString {
         var login = try ConnectionString(typed: text ?? "")
         let known = environment["postgresql"]?["authentication"]?["superuser"]

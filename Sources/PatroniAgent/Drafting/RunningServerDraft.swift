@@ -1,4 +1,5 @@
-// The configuration of a server that runs already, so that it can become the first member of a cluster (CFG-312 to CFG-317).
+// Derives a configuration from a running server, so that it can become the first member of a cluster (CFG-312 to
+// CFG-317).
 
 import PatroniConfiguration
 import PatroniPlatform
@@ -7,19 +8,20 @@ import PatroniSupport
 import SystemPackage
 
 extension ConfigurationDraft {
-    /// These settings hold for one member: they name files and programs of its machine.
+    /// The parameters that belong in the local configuration, because they refer to files and executables on one host.
     private static let local: Set<String> = [
         "archive_command", "restore_command", "archive_cleanup_command", "recovery_end_command",
         "ssl_passphrase_command",
     ]
-    /// These settings stand elsewhere in the file, or belong to the agent.
+    /// The parameters that are set elsewhere in the file or are managed by the agent.
     private static let placed: Set<String> = [
         "cluster_name", "config_file", "data_directory", "hba_file", "hot_standby", "ident_file", "listen_addresses",
         "port", "primary_conninfo", "primary_slot_name", "promote_trigger_file", "recovery_min_apply_delay",
         "synchronous_standby_names",
     ]
 
-    /// `login`: how the server was asked; if it is the superuser's, the agent logs in the same way.
+    /// Imports the configuration of a running server. `login` is the connection string that was used to query it. The
+    /// agent connects in the same way if it is the superuser's.
     mutating func take(
         _ server: ServerFacts, _ login: ConnectionString, _ variables: [String: String], address: String?
     ) throws(DraftFailure) {
@@ -38,11 +40,11 @@ extension ConfigurationDraft {
             "connect_address": .string("\(address ?? Machine.hostName):\(port)"),
             "authentication": [
                 "superuser": .object(Self.superuser(login, variables, server)),
-                // Without a user of its own pg_rewind runs as the superuser, which exists.
+                // Without a dedicated user, pg_rewind runs as the superuser, which is known to exist.
                 "rewind": .null,
             ],
         ]
-        // Debian keeps the files that people edit in a folder of their own.
+        // Debian keeps the configuration files in a separate directory.
         let folder = facts["config"].map { FilePath($0).parent } ?? data
         if folder != data { postgres["config_dir"] = .string(folder.string) }
         let access = try Self.lines(of: facts["hba"].map { FilePath($0) })
@@ -55,7 +57,8 @@ extension ConfigurationDraft {
         takeReplicator(of: server, access)
     }
 
-    /// The cluster's name without slashes, which separate the keys in the store: Debian calls its clusters `15/main`.
+    /// Returns the cluster name without slashes, which are path separators in the DCS. Debian uses names such as
+    /// `15/main`.
     static func scope(_ clusterName: String) -> String? {
         let parts = clusterName.split(separator: "/")
         return parts.isEmpty ? nil : parts.joined(separator: "-")
@@ -64,7 +67,7 @@ extension ConfigurationDraft {
     private mutating func takeSettings(of server: ServerFacts) {
         var (cluster, local) = (JSONObject(), JSONObject())
         for (name, value) in server.settings where !Self.placed.contains(name) {
-            // A value that the agent would refuse gets its default.
+            // A value that the agent would reject is left at its default.
             guard ControlledParameter.read([name: .string(value)]).warnings.isEmpty else { continue }
             if Self.local.contains(name) { local[name] = .string(value) } else { cluster[name] = .string(value) }
         }
@@ -79,7 +82,8 @@ extension ConfigurationDraft {
         tree.apply(patch: ["bootstrap": ["initdb": .null]])
     }
 
-    /// Standbys log in as a user with REPLICATION: the agent creates that user only with a new cluster.
+    /// Selects the replication user. Replicas need a role with REPLICATION, which the agent creates only when it
+    /// bootstraps a new cluster.
     private mutating func takeReplicator(of server: ServerFacts, _ access: [String]) {
         if let name = server.replicators.first {
             tree.apply(patch: ["postgresql": ["authentication": ["replication": ["username": .string(name)]]]])
@@ -100,7 +104,8 @@ extension ConfigurationDraft {
         }
     }
 
-    /// Options that a newer libpq knows than the server's programs have are left out (CFG-316).
+    /// The first PostgreSQL version that supports each libpq option. Options that the server's binaries do not support
+    /// are omitted (CFG-316).
     private static let since = [
         "gssencmode": 120_000, "channel_binding": 130_000, "sslpassword": 130_000, "sslcrldir": 140_000,
         "sslnegotiation": 170_000,
@@ -113,14 +118,14 @@ extension ConfigurationDraft {
             "username": .string(server.facts["login"] ?? "postgres"), "password": .string(login["password"] ?? gap),
         ]
         for option in Schema.connectionOptions where server.version >= since[option] ?? 0 {
-            // `channel_binding` is PGCHANNELBINDING.
+            // For example, the variable for `channel_binding` is PGCHANNELBINDING.
             let variable = "PG" + option.filter { $0 != "_" }.uppercased()
             if let value = login[option] ?? variables[variable], !value.isEmpty { user[option] = .string(value) }
         }
         return user
     }
 
-    /// Without comments.
+    /// Returns the lines of a file without comments.
     private static func lines(of path: FilePath?) throws(DraftFailure) -> [String] {
         guard let path, !path.isEmpty else { return [] }
         let text: String
@@ -128,7 +133,7 @@ extension ConfigurationDraft {
             throw DraftFailure("\(error): run this as the user that PostgreSQL runs as")
         }
         return text.split(separator: "\n").map { line in
-            // A name in quotes may hold anything.
+            // A line with quotes is kept as it is, because a quoted name can contain any character.
             line.contains("\"") && line.first != "#"
                 ? String(line) : line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         }.filter { !$0.isEmpty }

@@ -1,22 +1,23 @@
-// What a running PostgreSQL server tells about itself, as far as a configuration needs it (CFG-310, CFG-311).
+// Queries a running PostgreSQL server for the information needed to generate a configuration (CFG-310, CFG-311).
 
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 
-/// Why there is no configuration.
+/// The reason why no configuration could be generated.
 struct DraftFailure: Error, Sendable, CustomStringConvertible {
     var description: String
     init(_ description: String) { self.description = description }
 }
 
 struct ServerFacts: Sendable {
-    /// As `server_version_num`.
+    /// The version in the format of `server_version_num`.
     var version: Int
     var facts: SQLRow
-    /// Settings from files, the command line or variables, and those that all members of a cluster have to agree on.
+    /// The parameters set in files, on the command line or in the environment, and those that must be equal on all
+    /// members.
     var settings: [(name: String, value: String)]
-    /// Users that may replicate, besides superusers.
+    /// The roles that are allowed to replicate, excluding superusers.
     var replicators: [String]
 
     private static let question = """
@@ -30,7 +31,7 @@ struct ServerFacts: Sendable {
         SELECT rolname FROM pg_catalog.pg_roles WHERE rolreplication AND rolcanlogin AND NOT rolsuper ORDER BY rolname
         """
 
-    /// Logs in as a superuser: other users are not shown all settings.
+    /// Queries the server. It requires a superuser, because other roles cannot read all settings.
     static func ask(_ login: ConnectionString, by deadline: Moment) async throws(DraftFailure) -> ServerFacts {
         let server: ServerFacts
         do throws(SQLError) {

@@ -1,4 +1,4 @@
-// Delivers notices: to a URL, to a program. The loop never waits for either.
+// Delivers notifications to a URL or a command. The HA loop never waits for either.
 
 import Logging
 import PatroniClusterModel
@@ -14,12 +14,12 @@ import Synchronization
 final class NoticeSender: Notifier {
     private struct State {
         var settings: NotificationSettings
-        /// Notices are delivered one after the other, in their order; the newest waits for all before it.
+        /// The delivery task of the newest notification. It waits for all earlier ones, which preserves the order.
         var last: Task<Void, Never>?
         var waiting = 0
     }
 
-    /// At most this many notices wait while their receiver doesn't answer.
+    /// The maximum number of notifications that are queued while the receiver is unresponsive.
     private static let capacity = 50
     private static let attempts = 5
 
@@ -60,7 +60,7 @@ final class NoticeSender: Notifier {
         if !isTaken { log.error("notification dropped, too many wait already: \(notice.text)") }
     }
 
-    /// Waits until everything has been delivered or given up; for tests.
+    /// Waits until every notification has been delivered or abandoned. Used by tests.
     func drain() async { await state.withLock { $0.last }?.value }
 
     private func deliver(_ notice: Notice, _ settings: NotificationSettings, at: WallTime) async {
@@ -95,13 +95,13 @@ final class NoticeSender: Notifier {
         }
     }
 
-    /// The HTTP client's messages name the host only, never the path, which holds the secret.
+    /// The HTTP client's messages contain only the host and never the path, which holds the secret.
     private func post(_ notice: Notice, to url: String, at: WallTime) async -> Attempt {
         var request = HTTPRequest(.post, url)
         request.headers = [("Content-Type", "application/json"), ("User-Agent", "Patroni/\(PatroniVersion.text)")]
         request.body = Array(notice.json(scope: scope, from: me, at: at).text().utf8)
         do throws(HTTPFailure) {
-            // A new connection for each notice: months may lie between two of them.
+            // Use a new connection for each notification, because they can be months apart.
             let transport = try HTTPTransport(time: time)
             let result = await Result.of { () async throws(HTTPFailure) in
                 try await transport.send(request, by: time.now + .seconds(10), maximumBody: 1 << 20)

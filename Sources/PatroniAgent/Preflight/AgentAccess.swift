@@ -24,10 +24,11 @@ struct AgentAccess: Sendable {
     private let hasPassword: Bool
     private let database: String
     private let tlsModes: [Bool]
-    /// The client addresses that PostgreSQL can see. Nil for a Unix socket.
+    /// The client addresses that PostgreSQL can see, or nil for a Unix socket.
     private let addresses: [IPAddress]?
 
-    /// Nil if the agent does not write `pg_hba.conf`. `systemUser`: the account that runs the agent, if it is known.
+    /// Fails if the agent does not write `pg_hba.conf`. `systemUser` is the account that runs the agent, if it is
+    /// known.
     init?(_ postgres: PostgresSettings, systemUser: String? = Machine.isSuperuser ? nil : SystemUser.current?.name)
         async
     {
@@ -58,7 +59,7 @@ struct AgentAccess: Sendable {
             .compactMap { IPAddress($0.hasPrefix("127.") ? "127.0.0.1" : $0) }
     }
 
-    /// Denied or allowed only if that holds for every address of the host.
+    /// The verdict, which is `unknown` unless it is the same for every address of the host.
     var verdict: Verdict {
         let verdicts = Set(
             addresses?.map { address in

@@ -12,7 +12,7 @@ struct ConfiguredCommand: Sendable {
     enum Kind: Sendable {
         /// The agent runs it without a shell.
         case direct
-        /// The same, but only to bootstrap a cluster, which has already happened.
+        /// The agent would run it only to bootstrap the cluster, which has already happened.
         case unused
         /// PostgreSQL runs it through a shell, with the data directory as the working directory.
         case shell
@@ -22,7 +22,7 @@ struct ConfiguredCommand: Sendable {
     let text: String
     let kind: Kind
 
-    /// One finding for each command that cannot be executed, or one for all commands. Blocking.
+    /// Returns a finding for each command that cannot be executed, or a single finding if all can. This call blocks.
     static func findings(_ local: AgentConfiguration, standby: RemoteSource?, isBootstrapped: Bool) -> [Finding] {
         let commands = all(local, standby: standby, isBootstrapped: isBootstrapped)
         let problems = commands.compactMap(\.finding)
@@ -88,7 +88,7 @@ struct ConfiguredCommand: Sendable {
             && (word.hasPrefix("/") || !word.contains("/"))
     }
 
-    /// Nil if the command can be executed. Blocking.
+    /// The finding if the command cannot be executed. It blocks on the disk.
     private var finding: Finding? {
         guard let problem else { return nil }
         return Finding(
@@ -115,7 +115,7 @@ struct ConfiguredCommand: Sendable {
         Machine.findProgram(name).flatMap { (try? FileReading.kind($0)) == .file ? $0 : nil }
     }
 
-    /// The program in a script's `#!` line and, if that is `env`, the program that `env` runs.
+    /// Returns the interpreter in a script's `#!` line and, if that is `env`, the executable that `env` runs.
     private static func interpreters(of path: FilePath) -> [String] {
         guard let head = try? FileReading.part(of: path, from: 0, count: 256), head.starts(with: "#!".utf8) else {
             return []

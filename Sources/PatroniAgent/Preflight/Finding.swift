@@ -1,14 +1,14 @@
-// What one check found, and how all of them are shown.
+// The results of preflight checks, and their text and JSON output.
 
 import PatroniSupport
 
-/// The answer of one check.
+/// The result of one preflight check.
 struct Finding: Sendable, Equatable {
     enum Verdict: String, Sendable, Equatable {
         case good = "ok"
-        /// It works, but not for long or not always.
+        /// The member works, but not reliably or not for long.
         case doubtful = "warn"
-        /// With this the member can't do its work.
+        /// The member cannot work.
         case bad = "FAIL"
     }
 
@@ -16,7 +16,7 @@ struct Finding: Sendable, Equatable {
     var verdict: Verdict
     /// What the check found.
     var saw: String
-    /// What to do; nil when nothing has to be done.
+    /// The advice for the administrator, or nil if no action is needed.
     var remedy: String?
 
     init(_ check: String, _ verdict: Verdict, _ saw: String, remedy: String? = nil) {
@@ -29,14 +29,14 @@ struct Finding: Sendable, Equatable {
     static func good(_ check: String, _ saw: String) -> Finding { Finding(check, .good, saw) }
 }
 
-/// All findings, in the order in which a member's start needs them.
+/// All findings, in the order in which they matter when a member starts.
 struct PreflightReport: Sendable {
     var findings: [Finding]
-    /// What an administrator of the Kubernetes cluster has to apply; empty when nothing is missing.
+    /// The manifest that a Kubernetes administrator has to apply. It is empty if no permission is missing.
     var manifest = ""
 
     var isReady: Bool { !findings.contains { $0.verdict == .bad } }
-    /// 0: the member can start; 1: it can't.
+    /// The exit status: 0 if the member can start, and 1 otherwise.
     var status: Int32 { isReady ? 0 : 1 }
 
     var text: String {

@@ -8,7 +8,7 @@ import PatroniPostgres
 import PatroniSupport
 
 extension Preflight {
-    /// Checks the configured rules, and connects if PostgreSQL is running. Nil if neither gives a result.
+    /// Checks the configured rules, and connects if PostgreSQL is running. Returns nil if neither gives a result.
     func connectionFinding(isRunning: Bool) async -> Finding? {
         let name = "agent's connection"
         let access = await AgentAccess(postgres)

@@ -1,4 +1,5 @@
-// Checks files that exist and may still be unusable: control data, certificates; and a configuration directory that is missing.
+// Checks that the control file and the certificates are usable, and that the configuration directory exists or can be
+// created.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -9,7 +10,7 @@ import PatroniSupport
 import SystemPackage
 
 extension Preflight {
-    /// Every start of PostgreSQL reads the control data. Nil when there is no data directory yet.
+    /// Checks the control file, which PostgreSQL reads at every start. Returns nil if there is no data directory yet.
     func controlDataFinding() async -> Finding? {
         let name = "control data"
         switch await controlDataReader.inspect(by: time.now + .seconds(5)) {
@@ -31,12 +32,12 @@ extension Preflight {
         }
     }
 
-    /// Blocking. Nil when the configuration is in the data directory.
+    /// The finding for `config_dir`, or nil if the configuration is in the data directory. It blocks on the disk.
     var configurationDirectoryFinding: Finding? {
         let folder = postgres.configDirectory
         if folder == postgres.dataDirectory { return nil }
         guard FileReading.exists(folder) else {
-            // The agent makes it, and fills it from the data directory.
+            // The agent creates the directory and populates it from the data directory.
             let parent = Self.nearestExisting(folder)
             if (try? FileReading.kind(parent)) == .directory, Machine.mayWrite(parent) {
                 return .good("config_dir", "\(folder) will be made")
@@ -52,7 +53,7 @@ extension Preflight {
         return .good("config_dir", folder.string)
     }
 
-    /// Blocking.
+    /// The findings for the configured certificates. It blocks on the disk.
     var certificateFindings: [Finding] {
         let named = NamedCertificate.warning(local.store).map { Finding("certificates", .doubtful, $0) }
         return CertificateProblem.find(in: local, at: time.wallTime).map { problem in

@@ -1,11 +1,11 @@
-// Checks what would end a primary if the agent hangs: the fencer, a watchdog device, or nothing.
+// Checks whether the fencer or a watchdog device would stop a primary if the agent hangs.
 
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniPostgres
 
 extension Preflight {
-    /// Starts no guard: opening a watchdog starts its countdown.
+    /// Checks the guards without starting them, because opening a watchdog device starts its countdown.
     func guardFinding(_ search: PostmasterSearch) -> Finding {
         let blindness: String? =
             switch search {
@@ -18,7 +18,7 @@ extension Preflight {
             problem: LeaseGuards.problem(with: local.watchdog, configuration.cluster), blindness: blindness)
     }
 
-    /// `blindness`: why a fencer couldn't end the server that runs.
+    /// `fencerObstacle` is the reason why the fencer could not terminate the running server.
     static func guardFinding(
         fencer: FencerMode, watchdog: WatchdogSettings.Mode, problem: WatchdogProblem?, blindness: String? = nil
     ) -> Finding {

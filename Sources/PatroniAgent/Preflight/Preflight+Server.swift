@@ -1,4 +1,4 @@
-// Checks what the member needs on this machine: user, programs, data directory, volume, ports.
+// Checks the member's requirements on this host: user, binaries, data directory, free space and ports.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -8,7 +8,7 @@ import PatroniSupport
 import SystemPackage
 
 extension Preflight {
-    // MARK: user and programs
+    // MARK: User and binaries
 
     var userFinding: Finding {
         let user = Machine.userID
@@ -39,9 +39,9 @@ extension Preflight {
         return .good("programs", "PostgreSQL \(version) in \(place)")
     }
 
-    // MARK: data directory
+    // MARK: Data directory
 
-    /// Blocking.
+    /// Checks the ownership, version and free space of the data directory. This call blocks.
     func directoryFindings(_ version: Int?) -> [Finding] {
         let path = postgres.dataDirectory
         guard DataDirectoryRemoval.isPossible(path) else {
@@ -62,7 +62,7 @@ extension Preflight {
         }
     }
 
-    /// The agent creates a missing data directory if it may write to the parent.
+    /// The agent creates a missing data directory if it has write permission on the parent.
     private func absentDirectoryFinding(_ path: FilePath) -> Finding {
         let parent = Self.nearestExisting(path)
         if Machine.mayWrite(parent) { return .good("data directory", "\(path) will be made") }
@@ -72,7 +72,7 @@ extension Preflight {
         )
     }
 
-    /// The path itself if it exists, else its closest ancestor that does.
+    /// Returns the path if it exists, and otherwise its closest existing ancestor.
     static func nearestExisting(_ path: FilePath) -> FilePath {
         FileReading.exists(path) || path == "/" || path == "." ? path : nearestExisting(path.parent)
     }
@@ -99,7 +99,7 @@ extension Preflight {
             remedy: "use the programs of \(data), or upgrade the data with pg_upgrade")
     }
 
-    /// Blocking.
+    /// Checks the free space on the file system of `path`. This call blocks.
     private func spaceFinding(_ path: FilePath) -> Finding {
         do throws(FileError) {
             return Self.spaceFinding(try FileSystemSpace.at(Self.nearestExisting(path)))
@@ -112,7 +112,7 @@ extension Preflight {
         if space.available < 64 << 20 {
             return Finding("free space", .bad, saw, remedy: "PostgreSQL stops when it can't write its WAL: make room")
         }
-        // Sixteen WAL segments and a checkpoint's worth, or a twentieth of the volume.
+        // Warn below the space for sixteen WAL segments and a checkpoint, or below 5% of the volume.
         if space.available < 1 << 30 || space.available < space.size / 20 {
             return Finding("free space", .doubtful, saw, remedy: "a replica that is away lets the WAL grow: make room")
         }
@@ -124,9 +124,10 @@ extension Preflight {
         return tenths >= 10 ? "\(tenths / 10).\(tenths % 10) GB" : "\(bytes >> 20) MB"
     }
 
-    // MARK: other places
+    // MARK: Other directories
 
-    /// Where files are written besides the data directory. Blocking.
+    /// Checks that the directories the member writes to, other than the data directory, are writable. It blocks on the
+    /// disk.
     var placeFindings: [Finding] {
         var places = [("postgresql.pgpass", postgres.passfile.parent)]
         if let folder = local.log.options.directory { places.append(("log.dir", folder)) }
@@ -146,7 +147,7 @@ extension Preflight {
         }
     }
 
-    // MARK: ports
+    // MARK: Ports
 
     func postgresPortFinding(_ server: Postmaster?) async -> Finding {
         let port = postgres.port

@@ -1,4 +1,4 @@
-// Checks the store: whether and how fast it answers, its clock, and what this member may do there.
+// Checks the DCS: its reachability, latency and clock, and this member's permissions.
 
 import Logging
 import PatroniClusterModel
@@ -13,7 +13,7 @@ import PatroniSupport
 import SystemPackage
 
 extension Preflight {
-    /// Enough reads for a slow one to stand out, few enough not to burden the store.
+    /// The number of timed reads. It is enough to reveal a slow read without burdening the DCS.
     private static let reads = 7
 
     func storeFindings() async -> (findings: [Finding], manifest: String) {
@@ -84,14 +84,15 @@ extension Preflight {
                     Finding(
                         "rights", .doubtful, "\(who) may not \(right.words)", remedy: "only needed for \(purpose)"))
             }
-            // The whole role, where a right is missing: applying a part would remove the other rights.
+            // Emit the complete Role for each namespace with a missing permission, because applying a partial one would
+            // remove the other permissions.
             let namespaces = Set(missing.map(\.namespace))
             let granted = all.filter { namespaces.contains($0.namespace) }
             return (findings, KubernetesRight.manifest(granting: granted, to: account))
         }
     }
 
-    /// When an agent of Consul leaves its cluster, Consul ends the sessions that were made through it.
+    /// When a Consul agent leaves its cluster, Consul invalidates the sessions that were created through it.
     static func consulFinding(leaves: Bool) -> Finding {
         let name = "Consul's agent"
         guard leaves else { return .good(name, "keeps its sessions when it is stopped") }
@@ -124,7 +125,8 @@ extension Preflight {
         return "answers, \(cluster.members.count) members, \(leader)"
     }
 
-    /// Every turn needs an answer within `retry_timeout`, and a primary without one stops within `ttl`.
+    /// Every HA cycle needs a response within `retry_timeout`, and a primary that receives none is demoted within
+    /// `ttl`.
     static func speedFinding(_ times: [Duration], settings: ClusterSettings) -> Finding {
         let sorted = times.sorted()
         guard let worst = sorted.last else {
@@ -144,18 +146,19 @@ extension Preflight {
         return .good("store's speed", saw)
     }
 
-    /// Leases don't need clocks that agree; certificates, tokens and schedules do.
+    /// Leases do not depend on synchronized clocks, but certificates, tokens and schedules do.
     static func clockFinding(_ difference: Duration) -> Finding {
         let distance = difference < .zero ? .zero - difference : difference
         let saw = "ours is \(distance.words) \(difference < .zero ? "behind" : "ahead of") the store's"
-        // The store tells its time in whole seconds.
+        // The DCS reports its time in whole seconds.
         if distance <= .seconds(2) { return .good("clock", "agrees with the store's") }
         let remedy =
             "let something like chrony set it: certificates and tokens are refused, schedules come at wrong times"
         return Finding("clock", distance > .seconds(60) ? .bad : .doubtful, saw, remedy: remedy)
     }
 
-    /// Checked where a member would begin a cluster or lead one that seems empty. Nil: nothing speaks against it.
+    /// Checks whether the cluster exists at another location, before a member bootstraps or takes over one that appears
+    /// empty. Returns nil if there is no conflict.
     private func homeFinding() async -> Finding? {
         let directory = await controlDataReader.inspect(by: time.now + .seconds(5))
         let places = OtherPlaces(local, time: time)
@@ -165,7 +168,7 @@ extension Preflight {
         return Finding("cluster's place", .bad, text)
     }
 
-    /// A member must never lead with the data of another cluster.
+    /// Compares the system identifiers, because a member must never become the leader with another cluster's data.
     private func systemFinding(_ cluster: Cluster) async -> Finding {
         let ours = (try? await controlDataReader.read(by: time.now + .seconds(5)))?.systemIdentifier
         return Self.systemFinding(ours: ours, cluster.initialize, scope: local.scope)

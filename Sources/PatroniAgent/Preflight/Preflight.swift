@@ -1,4 +1,4 @@
-// Runs all checks. One that fails does not keep the others from running.
+// Runs all preflight checks. A failed check does not prevent the others from running.
 
 import Logging
 import PatroniAPI
@@ -8,10 +8,10 @@ import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 
-/// Reads only, and changes nothing: no file, no key, no object.
+/// The checks are read-only. They modify no file, key or Kubernetes object.
 struct Preflight: Sendable {
     let configuration: ConfigurationKeeper
-    /// How long the store may take in all.
+    /// The total timeout for the DCS checks.
     let patience: Duration
     let time = SystemTime()
 
@@ -45,8 +45,8 @@ struct Preflight: Sendable {
         return PreflightReport(findings: findings + ofStore + (await etcdFindings()), manifest: manifest)
     }
 
-    /// What patroni-care reports about the etcd that `patroni init` has set up. Never a failure: the store's findings decide
-    /// whether the member can start.
+    /// The status that patroni-care reports for the etcd that `patroni init` has set up. It is never a failure, because
+    /// the DCS findings determine whether the member can start.
     private func etcdFindings() async -> [Finding] {
         guard let report = await EtcdReport.read(scope: local.scope, by: local.name, time: time) else { return [] }
         return (report.summary.isEmpty ? [] : [.good("etcd", report.summary)])

@@ -1,4 +1,4 @@
-// `patroni preflight CONFIG`: could a member start here and now, and if not, what is missing?
+// `patroni preflight CONFIG`: checks whether a member could start on this host, and reports what is missing.
 
 import ArgumentParser
 import Logging
@@ -6,7 +6,7 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Exit status 0: nothing is in the way; 1: something is.
+/// The exit status is 0 if the member can start, and 1 otherwise.
 struct PreflightCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni preflight", abstract: "Check what a member needs, before it starts; nothing is changed.",

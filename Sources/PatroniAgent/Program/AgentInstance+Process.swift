@@ -10,7 +10,7 @@ extension AgentInstance {
     init(dataDirectory: FilePath, at start: WallTime) {
         let path = FileReading.placeOf(dataDirectory)
         let origin = [RealHost.boot ?? "", Machine.hostName, path.string].joined(separator: "\n")
-        // FNV-1a: the hash must be the same in every process, which `Hasher` is not.
+        // Use FNV-1a, because the hash must be the same in every process and `Hasher` is seeded randomly.
         let hash = origin.utf8.reduce(UInt64(0xCBF2_9CE4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x0100_0000_01B3 }
         self.init(id: String(Machine.randomNumber, radix: 16), origin: String(hash, radix: 16), since: start)
     }

@@ -1,4 +1,5 @@
-// A store that keeps silent about a cluster that seems empty until it is certain that the cluster does not live elsewhere.
+// A DCS wrapper that withholds an apparently empty cluster until it has verified that the cluster does not exist at
+// another location.
 
 import Logging
 import PatroniClusterModel
@@ -10,13 +11,13 @@ import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
 
-/// As long as it is in question where the cluster's keys are, the agent sees a store that does not answer. So nothing is created,
-/// promoted or led, and standbys go on serving reads.
+/// While the location of the cluster's keys is uncertain, the DCS appears unavailable to the agent. The agent therefore
+/// does not bootstrap, promote or become the leader, and replicas keep serving reads.
 actor HomeSeekingStore: ConfigurationStore {
-    /// Finds out what the data directory holds, and what the other places in the store hold.
+    /// Inspects the data directory and the other possible locations of the cluster's keys.
     typealias Search = @Sendable () async -> (directory: DataDirectory, places: [OtherPlace])
 
-    /// How soon the places are searched again, and the result is logged again.
+    /// The minimum intervals between two searches and between two identical log messages.
     private static let pauses: (asking: Duration, telling: Duration) = (.seconds(5), .seconds(60))
 
     private nonisolated let inner: any ConfigurationStore
@@ -31,7 +32,7 @@ actor HomeSeekingStore: ConfigurationStore {
     private var isSearching = false
     private var told: (text: String, at: Moment)?
 
-    /// `here`: the place that the configuration names, for messages.
+    /// `here` is the configured location, for use in messages.
     init(
         _ inner: any ConfigurationStore, here: String, me: MemberName, time: any TimeSource, logger: Logger,
         search: @escaping Search
@@ -55,12 +56,12 @@ actor HomeSeekingStore: ConfigurationStore {
         }
     }
 
-    // MARK: reading
+    // MARK: Reading
 
     func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {
         let cluster = try await inner.readCluster(by: deadline)
         if isHome || !ClusterHome.isInQuestion(cluster) { return cluster }
-        // The watched copy may lack what other members have written.
+        // The cache might lack keys that other members have written.
         return try await readNewest(by: deadline)
     }
 
@@ -85,7 +86,7 @@ actor HomeSeekingStore: ConfigurationStore {
         }
     }
 
-    /// The search that is under way, or has just ended; else a new one.
+    /// Returns the running or recently finished search, or starts a new one.
     private func ask() -> PendingAnswer<(home: ClusterHome, text: String?)> {
         let isFresh = askedAt.map { time.now - $0 < Self.pauses.asking } ?? false
         if let answer, isSearching || isFresh { return answer }
@@ -106,7 +107,7 @@ actor HomeSeekingStore: ConfigurationStore {
         if case .moved = home { logger.warning("\(text)") } else { logger.critical("\(text)") }
     }
 
-    // MARK: everything else
+    // MARK: Forwarded operations
 
     nonisolated var kind: String { inner.kind }
     nonisolated var abilities: StoreAbilities { inner.abilities }

@@ -84,7 +84,7 @@ package struct PatroniCommand: AsyncParsableCommand {
         throw ExitCode(status)
     }
 
-    /// First the faults that Patroni reports, too, then those that would keep this program from starting.
+    /// Reports the errors that Patroni also reports, and then those that would prevent this agent from starting.
     private func check(_ loaded: LocalConfiguration, _ loader: ConfigurationLoader) async throws {
         let complaints = await ConfigurationCheck(ignoresListenPorts: ignoreListenPort).complaints(about: loaded.values)
         for complaint in complaints { Output.complain(complaint) }
@@ -98,8 +98,8 @@ package struct PatroniCommand: AsyncParsableCommand {
         if printsConfiguration { Output.write(YAML.text(.object(loaded.values)), to: STDOUT_FILENO) }
     }
 
-    /// Prints warnings when a configuration is rejected: the cause may be a quote or an invisible character that the error
-    /// doesn't name.
+    /// Prints the warnings for a rejected configuration, because the cause might be a quote or an invisible character
+    /// that the error does not mention.
     private static func nameCauses(_ loaded: LocalConfiguration) {
         for warning in loaded.warnings + Hindrances.inFile(loaded.values) { Output.complain("warning: \(warning)") }
     }
@@ -115,7 +115,7 @@ package struct PatroniCommand: AsyncParsableCommand {
         }
     }
 
-    /// Runs the command; a mistake in the arguments ends with status 2, as with Patroni (CFG-290).
+    /// Runs the command. Invalid arguments cause exit status 2, as in Patroni (CFG-290).
     static func runOrExit() async {
         do {
             var command = try parseAsRoot(Self.ownArguments(after: 1))
@@ -136,9 +136,10 @@ package struct PatroniCommand: AsyncParsableCommand {
     }
 
     private static func begin() async {
-        // As process 1 of a container the program has to reap processes and to pass signals on (HA-002).
+        // As PID 1 of a container, the process has to reap children and forward signals (HA-002).
         if Machine.processID == 1 { exit(withError: ExitCode(await FirstProcess().run())) }
-        // Not subcommands: every other first word is the name of a configuration file, as in Patroni.
+        // These are not subcommands, because any other first argument is the name of a configuration file, as in
+        // Patroni.
         switch CommandLine.arguments.dropFirst().first {
         case "replay": ReplayCommand.main(ReplayCommand.ownArguments(after: 2))
         case "preflight": await PreflightCommand.main(PreflightCommand.ownArguments(after: 2))

@@ -1,4 +1,4 @@
-// From a checked configuration to a running agent, and its orderly end.
+// Starts the agent from a validated configuration and shuts it down cleanly.
 
 import Logging
 import PatroniAPI
@@ -13,14 +13,14 @@ import PatroniPorts
 import PatroniPostgres
 import PatroniSupport
 
-/// Puts the parts together, in the order in which they depend on each other (HA-001, HA-011).
+/// Creates the agent's components in dependency order (HA-001, HA-011).
 struct PatroniProgram: Sendable {
     private let configuration: ConfigurationKeeper
     private let time = SystemTime()
     private let log: Logger
     private let reports: ServiceReports?
 
-    /// Logging comes first: a logger made before keeps writing in the default form.
+    /// Sets up logging first, because a logger created earlier would keep the default format.
     init(_ configuration: ConfigurationKeeper) {
         self.configuration = configuration
         LogSystem.bootstrap(configuration.local.log.options)
@@ -90,7 +90,8 @@ struct PatroniProgram: Sendable {
         return 0
     }
 
-    /// A store that doesn't answer and a callback that hangs must not keep the agent from ending.
+    /// Closes the components with timeouts, so that an unresponsive DCS or a hanging callback cannot block the
+    /// shutdown.
     private func close(_ ports: AgentPorts) async {
         _ = await abandoning(by: time.now + Self.storeLimit) {
             await ports.dcs.close()
@@ -101,10 +102,10 @@ struct PatroniProgram: Sendable {
     }
 
     private static let storeLimit: Duration = .seconds(5)
-    /// The previous callback may take ten seconds to be ended, and on_stop does not begin before.
+    /// Terminating the previous callback can take ten seconds, and on_stop does not start until then.
     private static let callbackLimit: Duration = .seconds(20)
 
-    /// Warns every day as long as a problem lasts, and within an hour of a change.
+    /// Logs certificate problems daily for as long as they persist, and within an hour of a change.
     private func warnOfCertificates(_ agent: Agent) async {
         let store = await agent.localConfiguration.store
         if let warning = await offPool({ NamedCertificate.warning(store) }) { log.warning("\(warning)") }
@@ -187,7 +188,7 @@ struct PatroniProgram: Sendable {
         } catch { throw StartFailure("signals can't be received: \(error)") }
     }
 
-    /// SIGHUP reads the configuration again, all others end the agent once (HA-003 to HA-005).
+    /// Reloads the configuration on SIGHUP. Any other signal shuts the agent down, once (HA-003 to HA-005).
     private static func obey(_ signals: AsyncStream<ProcessSignal>, _ agent: Agent) async {
         for await signal in signals {
             if signal == .hangUp { await agent.requestReload() } else { await agent.requestShutdown() }

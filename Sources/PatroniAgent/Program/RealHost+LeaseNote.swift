@@ -1,4 +1,4 @@
-// Keeps the lease for this member's next agent in a small file in the data directory.
+// Persists the lease in a small file in the data directory, for the next agent process of this member.
 
 import PatroniClusterModel
 import PatroniHA
@@ -12,7 +12,7 @@ extension RealHost {
 
     private static let knownBoot = Mutex<String?>(nil)
 
-    /// The machine's boot ID. A note from before a restart of the machine doesn't count.
+    /// The boot ID of the host. A lease file from before a reboot is ignored.
     static var boot: String? {
         knownBoot.withLock { known in
             known = known ?? (try? FileReading.text("/proc/sys/kernel/random/boot_id"))?.filter { $0 != "\n" }

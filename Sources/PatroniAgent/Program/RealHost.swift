@@ -1,4 +1,4 @@
-// The machine's files and the agent's log, as the agent's loop uses them.
+// Gives the HA loop access to the host's files and to the agent's log.
 
 import Logging
 import PatroniAPI
@@ -13,12 +13,12 @@ import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
-/// The real files; a simulator has its own host.
+/// The production implementation of `AgentHost`. The simulator has its own.
 struct RealHost: AgentHost {
     private(set) var reports: ServiceReports?
     private(set) var access: Access?
 
-    /// The parts that log in to a store or to other members.
+    /// The clients that authenticate to the DCS or to other members.
     struct Access: Sendable {
         let store: any ConfigurationStore
         let groups: (any GroupStore)?
@@ -31,7 +31,8 @@ struct RealHost: AgentHost {
         try await offPool { () throws(ConfigurationError) in try loader.load() }
     }
 
-    /// A dead disk must not hold up the turn.
+    /// Writes a file with a deadline, so that a hanging disk cannot block the HA cycle. Returns an error message on
+    /// failure.
     private func write(_ path: FilePath, _ text: String, by deadline: Moment, time: any TimeSource) async -> String? {
         let result = await offPool(by: deadline, time: time) { () -> String? in
             do throws(FileError) { try AtomicFile.write(path, text, mode: GroupAccess.fileMode(for: path)) } catch {
@@ -68,7 +69,7 @@ struct RealHost: AgentHost {
             by: deadline, time: time)
     }
 
-    /// When the disk doesn't answer, other members are assumed.
+    /// If the disk does not respond, the cluster is assumed to have had other members.
     func hasHadOthers(in directory: FilePath) async -> Bool {
         await offPool(by: SystemTime().now + .seconds(1)) { FileReading.exists(Self.othersFile(directory)) } ?? true
     }

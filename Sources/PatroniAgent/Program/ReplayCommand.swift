@@ -1,4 +1,4 @@
-// `patroni replay FILE`: prints a flight record, and checks whether this version's rules decide the same.
+// `patroni replay FILE`: prints a flight record and checks whether this version's rules make the same decisions.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Exit status 0: all decisions are the same; 1: one is not; 2: something can't be read.
+/// The exit status is 0 if all decisions match, 1 if one differs, and 2 if something is unreadable.
 struct ReplayCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni replay",
@@ -42,9 +42,9 @@ struct ReplayCommand: ParsableCommand {
     }
 }
 
-/// A record that is read line by line and fed to the rules.
+/// Parses a flight record line by line and replays it against the rules.
 struct Replay {
-    /// Line number, from 1, and what is wrong with it.
+    /// The unreadable lines, with their one-based line numbers.
     private(set) var damages: [(line: Int, problem: String)] = []
     private(set) var differences: [(line: Int, text: String)] = []
     private(set) var turns = 0
@@ -59,7 +59,7 @@ struct Replay {
             do throws(RecordError) {
                 take(try FlightEntry(line: String(decoding: line, as: UTF8.self)), index + 1)
             } catch {
-                // A last line without its end was cut off while it was being written; that is no damage.
+                // A last line without a newline was interrupted while being written, which is not corruption.
                 if isLast { isTorn = true } else { damages.append((index + 1, error.description)) }
             }
         }

@@ -1,4 +1,5 @@
-// Reports the agent's state to the service manager: systemd's `Type=notify` (TOOL-071, TOOL-072, CFG-284).
+// Reports the agent's state to the service manager through systemd's `Type=notify` protocol (TOOL-071, TOOL-072,
+// CFG-284).
 
 import PatroniLoop
 import PatroniPlatform
@@ -6,13 +7,14 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Reports each phase, asks for more time during a start or a stop, and shows that the loop turns.
+/// Reports each phase, extends the timeout during startup and shutdown, and sends watchdog notifications while the HA
+/// loop is running.
 final class ServiceReports: Sendable {
     private let manager: ServiceManager
     private let time: any TimeSource
     private let phase = Mutex(ServicePhase.starting)
 
-    /// Nil without a service manager that wants reports.
+    /// Fails if no service manager expects notifications.
     init?(_ manager: ServiceManager?, time: any TimeSource) {
         guard let manager else { return nil }
         self.manager = manager
@@ -22,7 +24,7 @@ final class ServiceReports: Sendable {
     func enter(_ new: ServicePhase) {
         let isNews = phase.withLock { phase in
             switch (phase, new) {
-            // Nothing follows the end, and an agent that is still starting is not reloading.
+            // No phase follows `stopping`, and an agent that is still starting does not report a reload.
             case (.stopping, _), (.starting, .reloading): return false
             default:
                 phase = new
@@ -38,11 +40,11 @@ final class ServiceReports: Sendable {
         }
     }
 
-    /// A store that is not there yet, or a long shutdown checkpoint, is no reason for systemd to kill the agent: each report
-    /// extends the time limit by this.
+    /// The time by which each notification extends the systemd timeout, so that an unavailable DCS or a long shutdown
+    /// checkpoint does not make systemd kill the agent.
     private static let respite: Duration = .seconds(30)
 
-    /// Runs until its task is cancelled.
+    /// Sends periodic notifications until the task is cancelled.
     func accompany(_ agent: Agent) async {
         let pause = min(manager.watchdog.map { $0 / 3 } ?? .seconds(5), .seconds(5))
         var jobs = 0
@@ -54,7 +56,8 @@ final class ServiceReports: Sendable {
                 manager.tell("EXTEND_TIMEOUT_USEC=\(Self.respite.inNanoseconds / 1000)")
             case .running, .reloading:
                 if manager.watchdog != nil, liveness.isCycling { manager.tell("WATCHDOG=1") }
-                // A postmaster that an earlier agent has started reports its own end to systemd in this service's name.
+                // Report readiness again after a job, because a postmaster that an earlier agent started reports its
+                // own shutdown to systemd on behalf of this service.
                 if liveness.startedJobs != jobs, phase == .running { manager.tell("READY=1") }
             }
             jobs = liveness.startedJobs

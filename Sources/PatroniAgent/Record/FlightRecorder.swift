@@ -8,16 +8,16 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Writes changes to a bounded file beside the data, off the loop.
+/// Writes state changes to a size-limited file next to the data directory, without blocking the HA loop.
 final class FlightRecorder: FlightRecording {
     private let file: LineFile
-    /// The end of an earlier run's record, until the loop has asked for it.
+    /// The tail of the previous run's record, kept until the HA loop requests it.
     private let left: Mutex<[UInt8]>
 
-    /// How much of an earlier run's record is read at the start.
+    /// How many bytes of the previous run's record are read at startup.
     private static let memory = 1 << 20
 
-    /// Blocks for one read of the file.
+    /// Reads the file once, which blocks.
     init(_ settings: FlightRecordSettings, logger: Logger) {
         let place = settings.isEnabled ? LineFile.Place(path: settings.path, size: settings.size) : nil
         file = LineFile(place) { problem in

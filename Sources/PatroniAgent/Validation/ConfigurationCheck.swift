@@ -1,4 +1,5 @@
-// `patroni --validate-config`: checks on this machine what the configuration alone doesn't tell (CFG-300 to CFG-302).
+// The checks of `patroni --validate-config` that depend on this host and not only on the configuration (CFG-300 to
+// CFG-302).
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -7,19 +8,19 @@ import PatroniPostgres
 import PatroniSupport
 import SystemPackage
 
-/// Changes nothing: it connects to ports, looks at files and runs `postgres --version`.
+/// The checks change nothing. They connect to ports, inspect files and run `postgres --version`.
 struct ConfigurationCheck: Sendable {
-    /// For the machine on which the member runs already (CFG-293).
+    /// Whether ports in use are accepted, for a host on which the member is already running (CFG-293).
     var ignoresListenPorts = false
-    /// How long each address may take to answer.
+    /// The timeout for each address.
     var patience = Duration.seconds(5)
 
-    /// All faults, one line each.
+    /// Returns all errors, one line each.
     func complaints(about tree: JSONObject) async -> [String] {
         let validation = Validation(tree)
         var complaints = validation.complaints
         var check = self
-        // The ports of a running member are taken by that member itself.
+        // If the member is running, it occupies its own ports.
         if !ignoresListenPorts { check.ignoresListenPorts = await OwnMember.runs(tree, patience: patience) }
         for (question, path, value) in validation.questions {
             complaints += await check.answer(question).map { Complaint(path: path, value: value, message: $0) }
@@ -27,7 +28,7 @@ struct ConfigurationCheck: Sendable {
         return complaints.map(\.description)
     }
 
-    /// The faults found; empty when the check passes.
+    /// Returns the errors for one requirement. The result is empty if it is met.
     private func answer(_ question: MachineQuestion) async -> [String] {
         switch question {
         case .isFree(let hosts, let port): return Self.failed(await offPool { complaint(ofListening: hosts, port) })
@@ -52,7 +53,7 @@ struct ConfigurationCheck: Sendable {
         complaint.map { ["didn't pass validation: \($0)"] } ?? []
     }
 
-    /// The host has to be known even when its port doesn't matter.
+    /// The host name must resolve even if ports in use are ignored.
     private func complaint(ofListening hosts: [String], _ port: Int) -> String? {
         if hosts.count > 1, hosts.contains("*") { return "expecting '*' alone" }
         for host in hosts {
@@ -83,7 +84,8 @@ struct ConfigurationCheck: Sendable {
         return "does not contain '\(program)' in '\(folder.isEmpty ? "$PATH" : folder)'"
     }
 
-    /// A missing directory is fine; an existing one has to be a data directory of the programs' version (CFG-302).
+    /// A missing directory is valid. An existing one must be a data directory of the same version as the binaries
+    /// (CFG-302).
     private static func complaint(aboutData directory: FilePath, _ programs: PostgresPrograms) async -> String? {
         if directory.isEmpty { return "is an empty string" }
         let files: [String]
@@ -92,7 +94,7 @@ struct ConfigurationCheck: Sendable {
             if kind != .directory { return "is not a directory" }
             files = try FileReading.names(in: directory)
         } catch { return error.description }
-        // The root of a file system holds only such names.
+        // The root of an empty file system contains only such entries.
         if files.allSatisfy({ $0.hasPrefix(".") || $0 == "lost+found" }) { return nil }
         guard let version = DataDirectoryVersion.read(directory) else {
             return "doesn't look like a valid data directory"

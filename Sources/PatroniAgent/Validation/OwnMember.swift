@@ -1,4 +1,4 @@
-// Whether the member of a configuration runs on this machine already.
+// Detects whether the configured member is already running on this host.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniSupport
 
 enum OwnMember {
-    /// Its REST API answers with the configuration's own cluster and name.
+    /// Returns whether the REST API responds with the cluster and member name in `tree`.
     static func runs(_ tree: JSONObject, patience: Duration) async -> Bool {
         guard let name = tree["name"]?.string, let scope = tree["scope"]?.string, let api = tree["restapi"],
             let listen = api["listen"]?.string, let (host, port) = Endpoint.split(listen, defaultPort: 8008)
@@ -18,13 +18,15 @@ enum OwnMember {
         return member?["name"]?.string == name && member?["scope"]?.string == scope
     }
 
-    /// The section `patroni` of the status page at `restapi.listen`, with cluster and name. Nil: no agent answers there.
+    /// Returns the `patroni` section of the status page at `restapi.listen`, which has the cluster and member name.
+    /// Returns nil if no agent responds there.
     static func identity(
         at listen: Endpoint, isTLS: Bool, client: ClientTLSSettings, patience: Duration
     ) async -> JSONObject? {
         let host = ["", "*", "0.0.0.0", "::"].contains(listen.host) ? "127.0.0.1" : listen.host
         let url = "\(isTLS ? "https" : "http")://\(Endpoint(host: host, port: listen.port))/patroni"
-        // The answer's cluster and name identify the member, so a certificate for another address doesn't matter.
+        // The cluster and member name in the response identify the member, so a certificate for another address is
+        // acceptable.
         var tls = client
         tls.verifiesServer = false
         guard let transport = try? HTTPTransport(tls: tls) else { return nil }

@@ -1,11 +1,12 @@
-// The numbers of a Citus cluster's groups.
+// Group numbers of a Citus cluster.
 
-/// Each group is a cluster of its own: one primary, its standbys, keys of their own in the store.
+/// Each Citus group is a separate HA cluster with one primary, its replicas and its own keys in the DCS.
 package enum CitusGroup {
-    /// The group that clients speak to, and that knows where all others are.
+    /// The group that clients connect to and that stores the addresses of all other groups.
     package static let coordinator = 0
 
-    /// As a group is written in paths and labels; nil for anything else that may stand there (DCS-060).
+    /// Parses a group number from a DCS path or label. Returns nil unless the text is a canonical non-negative integer
+    /// (DCS-060).
     package static func number(_ text: some StringProtocol) -> Int? {
         Int(text).flatMap { $0 >= 0 && String($0) == text ? $0 : nil }
     }

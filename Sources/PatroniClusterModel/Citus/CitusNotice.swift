@@ -1,24 +1,24 @@
-// What a worker's primary tells the coordinator: `POST /citus` (HA-332, API-182).
+// The notification that a worker's primary sends to the coordinator with `POST /citus` (HA-332, API-182).
 
 import PatroniSupport
 
-/// The worker's primary is about to go, to come, or is there.
+/// Announces that a worker's primary is about to be demoted, is about to be promoted, or has been promoted.
 package struct CitusNotice: Sendable, Hashable {
     package enum Kind: String, Sendable, Hashable {
-        /// From now on clients' statements shall wait.
+        /// The coordinator has to pause client statements for this worker.
         case beforeDemote = "before_demote"
-        /// Another server becomes the primary.
+        /// Another server is about to become the primary.
         case beforePromote = "before_promote"
-        /// The new primary takes statements.
+        /// The new primary accepts statements.
         case afterPromote = "after_promote"
     }
 
     package var kind: Kind
     package var group: Int
     package var leader: MemberName
-    /// How long clients may be kept waiting for the next notice.
+    /// The maximum time that clients are paused while the coordinator waits for the next notification.
     package var patience: Duration
-    /// How long statements under way may go on before they are ended.
+    /// How long running statements can continue before they are terminated.
     package var cooldown: Duration
 
     package init(_ kind: Kind, group: Int, leader: MemberName, patience: Duration, cooldown: Duration) {
@@ -29,7 +29,7 @@ package struct CitusNotice: Sendable, Hashable {
         self.cooldown = cooldown
     }
 
-    /// Nil when the kind, the group or the leader is missing.
+    /// Returns nil if the type, the group or the leader is missing.
     package init?(body: JSONObject) {
         guard let kind = body["type"]?.string.flatMap(Kind.init), let group = body["group"]?.int,
             let leader = body["leader"]?.string

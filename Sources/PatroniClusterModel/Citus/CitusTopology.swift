@@ -1,10 +1,10 @@
-// How a group of a Citus cluster stands, as its coordinator has to know it.
+// The topology of one Citus group, as the coordinator needs it.
 
-/// Where a group's primary is, and which standbys may be read from (HA-331).
+/// The addresses of a group's primary and of the replicas that can serve reads (HA-331).
 package struct CitusTopology: Sendable, Hashable {
     package var group: Int
     package var primary: Endpoint
-    /// Without duplicates, sorted by host and port.
+    /// The readable replicas, without duplicates and sorted by host and port.
     package var secondaries: [Endpoint]
 
     package init(group: Int, primary: Endpoint, secondaries: [Endpoint] = []) {
@@ -15,7 +15,7 @@ package struct CitusTopology: Sendable, Hashable {
         }
     }
 
-    /// With `leader` as the primary, whatever role it reports; nil while its address is unknown.
+    /// Uses `leader` as the primary, regardless of the role that it reports. Returns nil if its address is unknown.
     package init?(group: Int, _ cluster: Cluster, leader: MemberName) {
         guard let primary = cluster.member(leader)?.address else { return nil }
         let standbys = cluster.members.filter { member in
@@ -24,7 +24,8 @@ package struct CitusTopology: Sendable, Hashable {
         self.init(group: group, primary: primary, secondaries: standbys.compactMap(\.address))
     }
 
-    /// All workers with a running primary. The others are about to change, and will send a notice.
+    /// Returns all workers that have a running primary. The other workers are in transition and will send a
+    /// notification.
     package static func settledWorkers(_ groups: [Int: Cluster]) -> [CitusTopology] {
         groups.sorted { $0.key < $1.key }.compactMap { group, cluster in
             guard group != CitusGroup.coordinator, let leader = cluster.leaderMember, leader.role == .primary,
@@ -36,6 +37,6 @@ package struct CitusTopology: Sendable, Hashable {
 }
 
 extension Member {
-    /// Host and port only: Citus knows the database itself.
+    /// The member's host and port. The database is omitted because Citus determines it.
     fileprivate var address: Endpoint? { endpoint.map { Endpoint(host: $0.host, port: $0.port) } }
 }

@@ -1,15 +1,16 @@
-// The identity of one agent process. A member name is not one: a cloned host has the same name.
+// Identifies one agent process. The member name is not enough, because a cloned host has the same name.
 
 import PatroniSupport
 
 /// One agent process, as published in its member key.
 package struct AgentInstance: Sendable, Hashable, Codable {
-    /// Random, and different for every process.
+    /// A random identifier that is unique to the process.
     package var id: String
-    /// Equal for the agents that run on one data directory during one boot of one host. A restarted agent has the origin of
-    /// its predecessor. A clone, or a rebooted host, has another one.
+    /// Identifies the host, its current boot and the data directory. A restarted agent has the same origin as its
+    /// predecessor, but a cloned or rebooted host has a different one.
     package var origin: String
-    /// Orders the agents of one name: the lowest value belongs to the original. It starts as the process's start time.
+    /// Orders the agents that share a name, and the lowest value belongs to the original. It is initially the start
+    /// time of the process.
     package var since: WallTime
 
     private enum CodingKeys: String, CodingKey { case id, origin, since }
@@ -23,8 +24,8 @@ package struct AgentInstance: Sendable, Hashable, Codable {
     /// A total order, so that two agents agree on which of them is the original.
     package func precedes(_ other: AgentInstance) -> Bool { (since, id) < (other.since, other.id) }
 
-    /// Takes a place directly after a predecessor of the same origin, and some place after any other agent. The order is
-    /// therefore right even if the clock of a clone is behind.
+    /// Orders this agent directly after a predecessor with the same origin, and anywhere after any other agent. The
+    /// order is therefore correct even if a clone's clock is behind.
     package mutating func follow(_ earlier: AgentInstance) {
         let next = earlier.since + .microseconds(1)
         since = earlier.origin == origin ? next : max(since, next)

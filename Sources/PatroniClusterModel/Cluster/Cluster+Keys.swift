@@ -1,12 +1,12 @@
-// From raw keys to a cluster, the same for every store that keeps keys under a path.
+// Parses raw DCS keys into a ``Cluster``. All DCS backends that keep keys under a path share this code.
 
 import PatroniSupport
 
-/// One key as a store returned it.
+/// One key as returned by the DCS.
 package struct StoredKey: Sendable, Hashable {
     package var value: String
     package var version: KeyVersion
-    /// Lease or session the key hangs on.
+    /// The lease or session that the key is attached to.
     package var session: String?
 
     package init(value: String, version: KeyVersion, session: String? = nil) {
@@ -28,31 +28,31 @@ package enum ClusterKey {
     package static let sync = "sync"
     package static let history = "history"
     package static let failsafe = "failsafe"
-    /// Not one of Patroni's keys: the newest timeline that was given to a promotion (``TimelineClaim``).
+    /// The newest timeline assigned to a promotion (``TimelineClaim``). Patroni does not have this key.
     package static let timeline = "timeline"
-    /// Not one of Patroni's keys either: the plan of a major upgrade.
+    /// The plan of a major upgrade. Patroni does not have this key.
     package static let upgrade = "upgrade"
-    /// Nor is this one: the ``TakeoverList`` of an asynchronous cluster.
+    /// The ``TakeoverList`` of an asynchronous cluster. Patroni does not have this key.
     package static let successors = "successors"
 
     package static func member(_ name: MemberName) -> String { members + name.text }
 }
 
 extension Cluster {
-    /// Reads `keys`, named relative to the cluster's path. Keys it doesn't know are passed over; malformed values end
-    /// as "absent" with a complaint, so that a broken value never stops a cluster.
+    /// Parses `keys`, whose names are relative to the cluster's path. Unknown keys are ignored. A malformed value is
+    /// treated as absent and produces a warning, so that it never stops the cluster.
     package init(keys: [String: StoredKey]) {
         var reader = ClusterReader()
         self = reader.read(keys)
     }
 }
 
-/// Reads the same cluster's keys again and again: what has not changed is not parsed anew. With many members that costs
-/// more than the rest of a turn's look.
+/// Parses the keys of one cluster incrementally and skips those that have not changed. With many members, a full parse
+/// would cost more than the rest of an HA cycle's observation.
 package struct ClusterReader: Sendable {
     private var keys: [String: StoredKey] = [:]
     private var cluster = Cluster()
-    /// By key.
+    /// The parse warning for each malformed key.
     private var complaints: [String: String] = [:]
 
     package init() {}
@@ -94,7 +94,7 @@ package struct ClusterReader: Sendable {
         }
     }
 
-    /// Members older than 2.1.0 know only the second of the two keys.
+    /// Reads `status`, or falls back to `optime/leader`, which is the only key that Patroni before 2.1.0 uses.
     private mutating func takeStatus() {
         let stored = keys[ClusterKey.status]
         cluster.status =

@@ -1,12 +1,12 @@
-// Everything the store says about one cluster, read at one moment.
+// A snapshot of everything that the DCS stores about one cluster.
 
 import PatroniSupport
 
-/// The leader key: the member that holds it, and its session.
+/// The leader lock: the member that holds it, and its session.
 package struct Leader: Sendable, Hashable, Codable {
     package var name: MemberName
     package var version: KeyVersion?
-    /// The lease or session the key hangs on, in the store's words; nil when the store has none.
+    /// The DCS's identifier for the lease or session that the key is attached to, or nil if the DCS has no sessions.
     package var session: String?
 
     private enum CodingKeys: String, CodingKey { case name, version, session }
@@ -20,12 +20,12 @@ package struct Leader: Sendable, Hashable, Codable {
 
 /// The `initialize` key (DCS-001, DCS-191).
 package enum InitializeKey: Sendable, Hashable, Codable {
-    /// The cluster has never been initialised: any member may begin.
+    /// The cluster has never been initialized, so any member can bootstrap it.
     case absent
-    /// A member is bootstrapping: the others wait.
+    /// A member is bootstrapping the cluster, and the others wait.
     case inProgress
     case done(SystemIdentifier)
-    /// The text is no system identifier.
+    /// The value is not a valid system identifier.
     case invalid(String)
 
     private enum CodingKeys: String, CodingKey { case absent, inProgress, done, invalid }
@@ -53,10 +53,11 @@ package struct StoredConfiguration: Sendable, Hashable, Codable {
         self.version = version
     }
 
-    /// The settings in a stored text; nil when it is no object.
+    /// Parses the stored configuration. Returns nil if it is not a JSON object.
     static func values(of text: String) throws(JSONError) -> JSONObject? { try JSON.parse(text).object }
 
-    /// Does the text hold settings? Other text counts as missing, and the leader replaces it.
+    /// Whether the text is a JSON object. Any other text is treated as a missing configuration, which the leader
+    /// replaces.
     package static func isReadable(_ text: String) -> Bool { (try? values(of: text)) != nil }
 }
 
@@ -83,7 +84,8 @@ package struct Cluster: Sendable, Hashable {
         }
     }
 
-    /// Always exactly one element: a turn hands its cluster on dozens of times, and an array is copied only when it is changed.
+    /// Copy-on-write storage with exactly one element. An HA cycle passes the cluster around dozens of times, and an
+    /// array is only copied when it is modified.
     private var keys = [Keys()]
 
     package init() {}
@@ -93,7 +95,7 @@ package struct Cluster: Sendable, Hashable {
         set { keys[0].initialize = newValue }
     }
 
-    /// Nil when the key is missing, empty or no JSON object.
+    /// The dynamic configuration, or nil if the key is missing, empty or not a JSON object.
     package var configuration: StoredConfiguration? {
         get { keys[0].configuration }
         set { keys[0].configuration = newValue }
@@ -109,7 +111,7 @@ package struct Cluster: Sendable, Hashable {
         set { keys[0].status = newValue }
     }
 
-    /// Sorted by name.
+    /// The members, sorted by name.
     package var members: [Member] {
         get { keys[0].members }
         set { keys[0].members = newValue }
@@ -125,7 +127,7 @@ package struct Cluster: Sendable, Hashable {
         set { keys[0].sync = newValue }
     }
 
-    /// The standbys that may take over from a silent leader where commits don't wait for them.
+    /// The replicas that can take over from an unreachable leader under asynchronous replication.
     package var successors: TakeoverList {
         get { keys[0].successors }
         set { keys[0].successors = newValue }
@@ -136,25 +138,26 @@ package struct Cluster: Sendable, Hashable {
         set { keys[0].history = newValue }
     }
 
-    /// Member → REST address, for failsafe mode; nil when the key is missing or no object.
+    /// The REST API address of each member, for failsafe mode. It is nil if the key is missing or not a JSON object.
     package var failsafe: [MemberName: String]? {
         get { keys[0].failsafe }
         set { keys[0].failsafe = newValue }
     }
 
-    /// The newest timeline that was given to a promotion, whatever became of that; nil in a cluster that only Patroni has led.
+    /// The newest timeline assigned to a promotion, whether or not the promotion succeeded. It is nil if all leaders so
+    /// far have run Patroni.
     package var claimedTimeline: Timeline? {
         get { keys[0].claimedTimeline }
         set { keys[0].claimedTimeline = newValue }
     }
 
-    /// The last major upgrade, under way or over.
+    /// The current or most recent major upgrade.
     package var upgrade: MajorUpgrade? {
         get { keys[0].upgrade }
         set { keys[0].upgrade = newValue }
     }
 
-    /// Problems met while reading, for the agent's log: a malformed value is named, not guessed.
+    /// Warnings about malformed keys, for the agent's log. A malformed value is reported and never guessed.
     package var complaints: [String] {
         get { keys[0].complaints }
         set { keys[0].complaints = newValue }
@@ -163,16 +166,16 @@ package struct Cluster: Sendable, Hashable {
     package func member(_ name: MemberName?) -> Member? { members.first { $0.name == name } }
     package var leaderMember: Member? { leader.flatMap { member($0.name) } }
     package var isUnlocked: Bool { leader == nil || leader?.name.text.isEmpty == true }
-    /// The holder of the leader key; an empty key has none.
+    /// The holder of the leader lock, or nil if the key is missing or empty.
     package var leaderName: MemberName? { isUnlocked ? nil : leader?.name }
 
-    /// Is there a key of this member's?
+    /// Whether the DCS has a key for the member.
     package func hasMember(_ name: MemberName) -> Bool { members.contains { $0.name == name } }
 
-    /// The timeline the history names; nil when there is none yet.
+    /// The current timeline according to the history key, or nil if there is no history yet.
     package var timeline: Timeline? { history?.current }
 
-    /// The store has no keys of this cluster: it has never started.
+    /// Whether the DCS has no keys for this cluster, which means that it has never been started.
     package var isEmpty: Bool { initialize == .absent && leader == nil && members.isEmpty && configuration == nil }
 }
 

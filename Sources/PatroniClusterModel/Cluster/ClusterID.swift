@@ -1,11 +1,11 @@
-// Which cluster is meant, in every store.
+// Identifies a cluster within any kind of DCS.
 
-/// A cluster's name and where it stands.
+/// A cluster's name and its location in the DCS.
 package struct ClusterID: Sendable, Hashable, CustomStringConvertible {
-    /// What the clusters of one store have in common; it may be empty.
+    /// The path prefix that the clusters in one DCS share. It can be empty.
     package var namespace: String
     package var scope: String
-    /// The Citus group; nil: there are no groups.
+    /// The Citus group, or nil if this is not a Citus cluster.
     package var group: Int?
 
     package init(namespace: String, scope: String, group: Int? = nil) {

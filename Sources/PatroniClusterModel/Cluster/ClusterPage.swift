@@ -1,13 +1,14 @@
-// The cluster as people see it: each member's role, state and lag. Shared by `GET /cluster` and patronictl.
+// The cluster overview that `GET /cluster` and patronictl show: each member's role, state and lag.
 
 import PatroniSupport
 
-/// One row for each member, with maintenance mode and a scheduled switchover beside them.
+/// One row per member, plus maintenance mode and any scheduled switchover.
 package struct ClusterPage: Sendable, Hashable {
     package struct Row: Sendable, Hashable {
         package var name: MemberName
         package var role: Role
-        /// The replication state if there is one, except for the leader; empty when nothing is known (API-095).
+        /// The replication state if there is one and the member is not the leader, otherwise the member state. It is
+        /// empty if neither is known (API-095).
         package var state: String
         package var apiURL: String?
         package var endpoint: Endpoint?
@@ -16,9 +17,10 @@ package struct ClusterPage: Sendable, Hashable {
         package var pendingRestartReason: JSONObject?
         package var scheduledRestart: JSONObject?
         package var tags: JSONObject
-        /// Only for people: `GET /cluster` stays as Patroni has it.
+        /// The member's fencing mechanisms, for display only. `GET /cluster` omits them to stay compatible with
+        /// Patroni.
         package var guards: String?
-        /// Nil for the leader.
+        /// The replication progress, or nil for the leader.
         package var progress: Progress?
     }
 
@@ -30,15 +32,15 @@ package struct ClusterPage: Sendable, Hashable {
         case replica
     }
 
-    /// How far a member that doesn't lead is.
+    /// The replication progress of a replica.
     package struct Progress: Sendable, Hashable {
         package var received: Distance
         package var replayed: Distance
-        /// The larger of both, as the member reports it.
+        /// The larger of the received and replayed LSN, as reported by the member.
         package var current: Distance
     }
 
-    /// A position and how far it is behind the leader's last report.
+    /// An LSN and its lag behind the LSN that the leader last reported.
     package enum Distance: Sendable, Hashable {
         case unknown
         case known(LSN, lag: ByteCount)
@@ -58,7 +60,7 @@ package struct ClusterPage: Sendable, Hashable {
         package var to: MemberName?
     }
 
-    /// Sorted by name.
+    /// The members, sorted by name.
     package var rows: [Row]
     package var isPaused: Bool
     package var scheduledSwitchover: ScheduledSwitchover?
@@ -71,7 +73,8 @@ package struct ClusterPage: Sendable, Hashable {
         }
     }
 
-    /// The page; with `scope` at its end as the REST API shows it (API-101). Guards are for people.
+    /// Returns the overview as JSON. The REST API passes `scope`, which becomes the last field (API-101). `withGuards`
+    /// is only for display.
     package func json(scope: String? = nil, withGuards: Bool = false) -> JSONObject {
         var out: JSONObject = ["members": .array(rows.map { .object($0.json(withGuards: withGuards)) })]
         if isPaused { out["pause"] = true }

@@ -1,42 +1,46 @@
-// The dynamic settings the rules depend on, checked and typed.
+// The validated, typed settings of the dynamic configuration that the rules depend on.
 
-/// What the cluster has agreed on in its `config` key, defaults filled in, ranges enforced.
+/// The settings from the `config` key, with defaults applied and ranges enforced.
 package struct ClusterSettings: Sendable, Hashable, Codable {
-    /// How long the leader key lives without renewal. Default 30 s, at least 20 s.
+    /// How long the leader lock is valid without renewal. The default is 30 s and the minimum is 20 s.
     package var ttl: Duration = .seconds(30)
-    /// The longest pause between two turns. Default 10 s, at least 1 s.
+    /// The maximum interval between two HA cycles. The default is 10 s and the minimum is 1 s.
     package var loopWait: Duration = .seconds(10)
-    /// How long one operation on the store or on PostgreSQL may take, retries included. Default 10 s, at least 3 s.
+    /// The timeout of one DCS or PostgreSQL operation, including retries. The default is 10 s and the minimum is 3 s.
     package var retryTimeout: Duration = .seconds(10)
-    /// A member this far behind does not take over. Default 1 MiB.
+    /// A replica with more lag than this is not promoted. The default is 1 MiB.
     package var maximumLagOnFailover = ByteCount(1_048_576)
     /// Members on an older timeline do not take over.
     package var checkTimeline = false
-    /// How long a primary may take to start before another member takes over; zero: at once. Default 300 s.
+    /// How long a primary can take to start before a failover begins. Zero means immediate failover. The default is 300
+    /// s.
     package var primaryStartTimeout: Duration = .seconds(300)
-    /// How long a stop may take before it becomes immediate, synchronous mode only; nil: no limit.
+    /// How long a shutdown can take before it becomes immediate, or nil for no limit. It only applies in synchronous
+    /// mode.
     package var primaryStopTimeout: Duration?
-    /// Maintenance mode: nothing is promoted, demoted, started or stopped on its own (HA-166).
+    /// Maintenance mode, in which nothing is promoted, demoted, started or stopped automatically (HA-166).
     package var isPaused = false
     package var synchronousMode: SynchronousMode = .off
     package var isSynchronousModeStrict = false
     package var synchronousNodeCount = 1
-    /// Synchronous standbys take over from a silent leader without waiting for its lease.
+    /// Synchronous standbys can take over from an unreachable leader before its lease expires.
     package var allowsSealedFailover = true
-    /// Standbys also do so where commits don't wait for them.
+    /// Sealed failover is also used with asynchronous replication.
     package var sealsAlways = false
-    /// Nil: the default of the replication mode (``takeoverSilence``).
+    /// How long the leader must be unreachable before a sealed failover. If nil, the default for the replication mode
+    /// applies (``takeoverSilence``).
     package var sealedFailoverSilence: Duration?
-    /// A standby further behind is not synchronous; nil: however far.
+    /// A replica with more lag than this is not made synchronous. Nil means no limit.
     package var maximumLagOnSyncNode: ByteCount?
     package var isFailsafeModeEnabled = false
-    /// How long a standby that still receives WAL holds back when the leader key is gone; zero: not at all.
+    /// How long a replica that is still receiving WAL delays the leader race after the leader lock has disappeared.
+    /// Zero disables the delay.
     package var primaryRaceBackoff: Duration = .zero
-    /// Where the standby cluster replicates from; nil: an ordinary cluster.
+    /// The replication source of a standby cluster, or nil for a regular cluster.
     package var standbyCluster: RemoteSource?
-    /// How many rows of history are kept; 0: all.
+    /// The number of timeline history rows to keep. Zero keeps all rows.
     package var maximumHistoryRows = 0
-    /// How long slots of absent members are kept. Default 1800 s.
+    /// How long the slots of absent members are retained. The default is 1800 s.
     package var memberSlotsTTL: Duration = .seconds(1800)
     package var useSlots = true
     package var usePgRewind = false
@@ -53,7 +57,7 @@ package struct ClusterSettings: Sendable, Hashable, Codable {
 
     package init() {}
 
-    /// How long before the end of its lease a primary begins to stop.
+    /// How long before its lease expires a primary starts to shut down.
     package var safetyMargin: Duration { min(.seconds(5), ttl / 4) }
     package var isStandbyCluster: Bool { standbyCluster != nil }
     /// Synchronous replication is ignored in a standby cluster (HA-193).

@@ -1,8 +1,8 @@
-// The leader's regular report: `status`.
+// The `status` key, which the leader updates regularly.
 
 import PatroniSupport
 
-/// How far the leader has written, and where its replication slots stand (DCS-033).
+/// The leader's current LSN and the positions of its replication slots (DCS-033).
 package struct ClusterStatus: Sendable, Hashable, Codable {
     package var position: LSN?
     package var slots: [String: LSN]?
@@ -16,7 +16,7 @@ package struct ClusterStatus: Sendable, Hashable, Codable {
         self.retainedSlots = retainedSlots
     }
 
-    /// What is written over `last`: parts that are not given keep their value (DCS-033).
+    /// Returns this status with every nil field taken from `last` (DCS-033).
     package func over(_ last: ClusterStatus) -> ClusterStatus {
         ClusterStatus(
             position: position ?? last.position, slots: slots ?? last.slots,
@@ -33,7 +33,8 @@ package struct ClusterStatus: Sendable, Hashable, Codable {
         return out
     }
 
-    /// Reads `status`, or the bare number of `optime/leader`; malformed text is an empty status (DCS-034).
+    /// Parses the `status` key or the plain number in `optime/leader`. Malformed text produces an empty status
+    /// (DCS-034).
     package init(stored text: String) {
         self.init()
         guard let parsed = try? JSON.parse(text) else { return }

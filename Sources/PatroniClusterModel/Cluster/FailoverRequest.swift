@@ -1,13 +1,13 @@
-// An operator's wish to move the leadership: `failover`.
+// The `failover` key: an operator's request to change the leader.
 
 import PatroniSupport
 
-/// With `leader` it is a switchover, without it a manual failover (HA-106).
+/// A switchover if `leader` is set, otherwise a manual failover (HA-106).
 package struct FailoverRequest: Sendable, Hashable, Codable {
     package var leader: MemberName?
     package var candidate: MemberName?
     package var scheduledAt: ScheduledTime?
-    /// Nil when this process has just written the key.
+    /// The version of the key, or nil if this process has just written it.
     package var version: KeyVersion?
 
     private enum CodingKeys: String, CodingKey { case leader, candidate, scheduledAt, version }
@@ -22,7 +22,7 @@ package struct FailoverRequest: Sendable, Hashable, Codable {
     }
 
     package var isSwitchover: Bool { leader != nil }
-    /// As operators call it, at the beginning of log lines.
+    /// The name of the operation, as used at the start of log lines.
     package var word: String { isSwitchover ? "switchover" : "manual failover" }
 
     package var json: JSONObject {
@@ -33,14 +33,14 @@ package struct FailoverRequest: Sendable, Hashable, Codable {
         return out
     }
 
-    /// Nil for an empty, cleared (`{}`) or unreadable key; `from:to` of old versions is understood (DCS-037).
+    /// Returns nil if the key is empty, cleared (`{}`) or malformed. The legacy format `from:to` is accepted (DCS-037).
     package init?(stored text: String, version: KeyVersion?) {
         self.init(leader: nil, candidate: nil, version: version)
         if let parsed = try? JSON.parse(text), let object = parsed.object {
             leader = object["leader"]?.string.flatMap(Self.name)
             candidate = (object["member"] ?? object["candidate"])?.string.flatMap(Self.name)
             if let schedule = object["scheduled_at"], !schedule.isFalsy {
-                // A time that can't be read must not be taken for "now".
+                // An invalid time must not be interpreted as "now".
                 guard let time = schedule.string.flatMap({ ScheduledTime($0) }) else { return nil }
                 scheduledAt = time
             }

@@ -1,27 +1,28 @@
-// The `failsafe` key: the members that have to agree before a primary may go on without the store (HA-212).
+// The `failsafe` key: the members that must agree before a primary can keep running without the DCS (HA-212).
 
 import PatroniSupport
 
-/// Member → REST address, as far as this member knows what the store holds.
+/// This member's view of the `failsafe` key, which maps member names to REST API addresses.
 ///
-/// A member outside the map may not race (HA-092), and every member in it is asked (HA-213). So a primary has to ask all that
-/// the store *might* list: a write whose answer was lost counts as well as the last one that was confirmed.
+/// A member outside the map cannot join the leader race (HA-092), and every member in the map is contacted (HA-213). A
+/// primary must therefore contact every member that the DCS *might* list, including those in a write whose outcome is
+/// unknown.
 package struct FailsafeMap: Sendable, Hashable {
-    /// What the store is known to have said last.
+    /// The last value that was read from the DCS or successfully written to it.
     package private(set) var confirmed: [MemberName: String] = [:]
-    /// Written, without an answer.
+    /// The values of writes whose outcome is unknown.
     private var undecided: [[MemberName: String]] = []
     /// When each member's own key was last seen.
     private var seen: [MemberName: Moment] = [:]
 
     package init(confirmed: [MemberName: String] = [:]) { self.confirmed = confirmed }
 
-    /// The key's value.
+    /// Encodes a map as the value of the key.
     package static func json(_ map: [MemberName: String]) -> JSONObject {
         JSONObject(map.sorted { $0.key < $1.key }.map { ($0.key.text, .string($0.value)) })
     }
 
-    /// Takes in what was read; no map and an empty one are the same (DCS-201).
+    /// Records the value that was read from the DCS. A missing map is equivalent to an empty one (DCS-201).
     package mutating func read(_ map: [MemberName: String]?) {
         confirmed = map ?? [:]
         undecided.removeAll { $0 == confirmed }
@@ -37,7 +38,8 @@ package struct FailsafeMap: Sendable, Hashable {
         }
     }
 
-    /// The members that `me` has to ask. Nil when the store is not known to list `me`: then failsafe mode can't help.
+    /// Returns the members that `me` must contact. Returns nil if `me` is not in the confirmed map, in which case it
+    /// cannot use failsafe mode.
     package func circle(of me: MemberName) -> [MemberName: String]? {
         guard confirmed[me] != nil else { return nil }
         var all = confirmed
@@ -46,8 +48,9 @@ package struct FailsafeMap: Sendable, Hashable {
         return all
     }
 
-    /// What the leader publishes: itself and all members. One whose key has just gone keeps its place for a ttl: after an
-    /// outage all keys are gone for a moment, and a member outside the map can neither agree nor take over.
+    /// Returns the map that the leader publishes: itself and all other members. A member whose key has disappeared
+    /// stays in the map for one `ttl`, because all keys are briefly missing after an outage and a member outside the
+    /// map can neither agree nor be promoted.
     package mutating func next(
         _ members: [Member], me: MemberName, apiURL: String, at now: Moment, ttl: Duration
     ) -> [MemberName: String] {

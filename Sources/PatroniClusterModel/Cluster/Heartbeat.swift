@@ -1,38 +1,39 @@
-// Heartbeats: the leader shows the standbys that it lives, and they promise not to seal against it for a while.
+// The leader sends heartbeats to the standbys, which in return promise not to seal against it for a limited time.
 
 import PatroniSupport
 
-/// A failover that doesn't wait for the lease needs something else that keeps two primaries apart. A standby that hears the
-/// leader promises not to seal against it for a while, and the leader's PostgreSQL stands still when too few promises are left
-/// (docs/safety.md).
+/// A failover that does not wait for the lease needs another protection against split-brain. A standby that receives a
+/// heartbeat promises not to seal against the leader for a limited time, and the leader suspends its PostgreSQL when
+/// too few promises remain (docs/safety.md).
 package enum Heartbeat {
     package static let period: Duration = .milliseconds(500)
-    /// How long a promise lasts at least, counted from the heartbeat's arrival; a ``TakeoverList`` may ask for more.
+    /// The minimum duration of a promise, measured from the heartbeat's arrival. A ``TakeoverList`` can require more.
     package static let promise: Duration = .seconds(2)
-    /// Writes are held this long before the promises end: clocks differ, and signals take their time.
+    /// Writes are suspended this long before the promises expire, to allow for clock drift and signal delivery.
     package static let margin: Duration = .milliseconds(300)
-    /// Where commits don't wait, the fencer ends a primary this long before the promises end if its agent has not held it.
+    /// With asynchronous replication, the fencer terminates a primary this long before the promises expire, unless its
+    /// agent has suspended it.
     package static let fencingMargin: Duration = .milliseconds(100)
 }
 
-/// What a member answers to a heartbeat.
+/// A member's response to a heartbeat.
 package enum HeartbeatAnswer: Sendable, Hashable {
     case promised(Duration)
     /// The member has sealed against this leader, and waits for a newer list.
     case sealed
-    /// The member knows of another leader.
+    /// The member has seen a different leader.
     case refused
     /// The request was not processed, for example because access was denied. This is no evidence of another leader.
     case failed(String)
 }
 
-/// What a member's own key says about sealing. A member with such a notice takes part in sealed failover.
+/// The sealing status in a member key. Its presence shows that the member supports sealed failover.
 package struct SealingNotice: Sendable, Hashable, Codable {
-    /// The leader, when this member hears neither its agent nor its PostgreSQL any more.
+    /// The leader, if this member can reach neither its agent nor its PostgreSQL.
     package var missed: MemberName?
-    /// The stamp of the list on which this member has sealed. From then on its position doesn't change.
+    /// The stamp of the list on which this member has sealed. Its LSN does not change after that.
     package var sealed: KeyVersion?
-    /// Published by the leader: the members that do not accept its heartbeats.
+    /// The members that do not accept the leader's heartbeats. Only the leader publishes this.
     package var unanswered: [MemberName]?
 
     private enum CodingKeys: String, CodingKey { case missed, sealed, unanswered }
@@ -58,15 +59,16 @@ package struct SealingNotice: Sendable, Hashable, Codable {
 }
 
 extension Member {
-    /// A member without a known position doesn't count: its PostgreSQL doesn't answer, and may have more WAL than this one.
+    /// Whether the member has sealed on `version` and published its LSN. Without an LSN, its PostgreSQL is unresponsive
+    /// and might have more WAL than this member.
     package func hasSealed(on version: KeyVersion?) -> Bool {
         version != nil && sealing?.sealed == version && position != nil
     }
 }
 
 extension Cluster {
-    /// `/sync` with only the standbys that have sealed on it, and `me`, which takes over. A standby that has not sealed may still
-    /// receive WAL that no other member has, on a timeline with the same number as the new one.
+    /// Returns `/sync` reduced to `me`, which is taking over, and the standbys that have sealed on it. An unsealed
+    /// standby might still receive WAL that no other member has, on a timeline with the same ID as the new one.
     package func syncOfSealed(and me: MemberName) -> SyncState {
         var sealed = sync
         sealed.standbys.removeAll { name in

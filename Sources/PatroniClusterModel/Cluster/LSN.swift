@@ -1,6 +1,6 @@
 // Positions in PostgreSQL's WAL.
 
-/// A position in the WAL: bytes since the beginning of the cluster.
+/// A log sequence number: the byte offset in the WAL since the cluster was created.
 package struct LSN: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     package let rawValue: UInt64
 
@@ -8,13 +8,13 @@ package struct LSN: Sendable, Hashable, Comparable, Codable, CustomStringConvert
 
     package init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The number as Patroni stores it; negative numbers are no position.
+    /// Converts the integer form that Patroni stores. Returns nil for a negative number.
     package init?(number: Int64) {
         guard number >= 0 else { return nil }
         self.init(UInt64(number))
     }
 
-    /// PostgreSQL's text form, `16/B374D848`.
+    /// Parses PostgreSQL's text form, such as `16/B374D848`.
     package init?(_ text: some StringProtocol) {
         let text = String(text)
         guard let slash = text.firstIndex(of: "/"), let high = UInt32(text[..<slash], radix: 16),
@@ -28,10 +28,10 @@ package struct LSN: Sendable, Hashable, Comparable, Codable, CustomStringConvert
             + String(rawValue & 0xFFFF_FFFF, radix: 16, uppercase: true)
     }
 
-    /// The number as JSON carries it.
+    /// The integer form used in JSON.
     package var number: Int64 { Int64(clamping: rawValue) }
 
-    /// How many bytes this position is behind `other`; zero when it is not behind.
+    /// Returns how many bytes this LSN is behind `other`, or zero if it is not behind.
     package func lag(behind other: LSN) -> ByteCount {
         other.rawValue > rawValue ? ByteCount(Int64(clamping: other.rawValue - rawValue)) : .zero
     }
@@ -60,7 +60,7 @@ package struct ByteCount: Sendable, Hashable, Comparable, Codable, CustomStringC
     package var description: String { "\(bytes) bytes" }
 }
 
-/// A timeline of PostgreSQL's history; 1 is the first.
+/// A PostgreSQL timeline ID. The first timeline is 1.
 package struct Timeline: Sendable, Hashable, Comparable, Codable, CustomStringConvertible {
     package let rawValue: UInt32
 
@@ -68,13 +68,13 @@ package struct Timeline: Sendable, Hashable, Comparable, Codable, CustomStringCo
 
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// Zero and negative numbers mean "unknown" to Patroni and give nil.
+    /// Returns nil for zero and negative numbers, which Patroni uses for an unknown timeline.
     package init?(number: Int64) {
         guard number > 0, let value = UInt32(exactly: number) else { return nil }
         self.init(value)
     }
 
-    /// As a store keeps it; nil when that is no timeline.
+    /// Parses the value stored in the DCS. Returns nil if it is not a valid timeline ID.
     package init?(stored text: String) {
         guard let value = UInt32(text), value > 0 else { return nil }
         self.init(value)

@@ -1,4 +1,4 @@
-// The JSON of a member, in exactly the order in which Patroni writes it (DCS-029).
+// Encodes and decodes a member key. The fields are in exactly the order that Patroni uses (DCS-029).
 
 import PatroniSupport
 
@@ -34,8 +34,8 @@ extension Member {
         return out
     }
 
-    /// Reads what any member may have stored: a legacy URL, an object, or nonsense, which is a member without data
-    /// (DCS-030).
+    /// Parses a member key, which can be a legacy URL or a JSON object. Any other value produces a member with only a
+    /// name (DCS-030).
     package init(name: MemberName, stored text: String) {
         self.init(name: name)
         if text.hasPrefix("postgres") {

@@ -1,38 +1,39 @@
-// One member as it stands in the store: `members/<name>`.
+// A cluster member as stored in the DCS under `members/<name>`.
 
 import PatroniSupport
 
 /// What a member publishes about itself (DCS-012 to DCS-029).
 package struct Member: Sendable, Hashable, Codable {
     package var name: MemberName
-    /// `postgres://host:port/database`.
+    /// The PostgreSQL address, in the form `postgres://host:port/database`.
     package var connectionURL: String?
-    /// Where its REST API answers, `http(s)://host:port/patroni`.
+    /// The REST API address, in the form `http(s)://host:port/patroni`.
     package var apiURL: String?
-    /// Nil when the text is no known state.
+    /// The published state, or nil if it is not recognized.
     package var state: MemberState?
     package var role: MemberRole?
     /// Patroni's version, as text.
     package var version: String?
     package var proxyURL: String?
-    /// The leader has been promoted and has not yet written its first checkpoint: pg_rewind must wait (DCS-018).
+    /// The leader has been promoted but has not written a checkpoint yet, so pg_rewind must wait (DCS-018).
     package var awaitsCheckpoint = false
     package var tags = Tags()
     package var pendingRestart = false
     package var pendingRestartReason: JSONObject?
-    /// The position that counts: written on a primary, the larger of received and replayed on a standby.
+    /// The write LSN of a primary, or the larger of the received and replayed LSN of a replica.
     package var position: LSN?
     package var replayedPosition: LSN?
     package var receivedPosition: LSN?
-    /// `streaming` or `in archive recovery`.
+    /// Either `streaming` or `in archive recovery`.
     package var replicationState: String?
     package var timeline: Timeline?
     package var scheduledRestart: JSONObject?
     /// This member has seen that the cluster is paused.
     package var isPaused = false
-    /// What ends its PostgreSQL with the lease when its agent can't; Patroni has no such field.
+    /// The mechanisms that fence the member's PostgreSQL when its lease expires and the agent cannot act. Patroni does
+    /// not have this field.
     package var guards: String?
-    /// What the member reports about a silent leader; nil: it takes no part in sealed failover.
+    /// The member's sealed failover status, or nil if it does not support sealed failover.
     package var sealing: SealingNotice?
     /// The agent process that published this key; nil for Patroni and older builds.
     package var instance: AgentInstance?
@@ -83,7 +84,7 @@ package struct Endpoint: Sendable, Hashable, Codable, CustomStringConvertible {
         (host, port) = split
     }
 
-    /// Splits `host[:port]` on the last colon, brackets around IPv6 removed (CFG-043).
+    /// Splits `host[:port]` at the last colon and removes the brackets around an IPv6 address (CFG-043).
     package static func split(_ text: String, defaultPort: Int) -> (host: String, port: Int)? {
         var host = Substring(text)
         var port = defaultPort

@@ -1,6 +1,7 @@
-// What a member says about its PostgreSQL, in the words that stand in the store.
+// The state and role that a member publishes in the DCS.
 
-/// `state` of a member (DCS-014). The order is that of `patroni_postgres_state` (API-126).
+/// The `state` field of a member key (DCS-014). The cases are in the order of the `patroni_postgres_state` metric
+/// (API-126).
 package enum MemberState: String, Sendable, Hashable, Codable, CaseIterable {
     case initializing = "initializing new cluster"
     case initdbFailed = "initdb failed"
@@ -19,21 +20,21 @@ package enum MemberState: String, Sendable, Hashable, Codable, CaseIterable {
     case crashed
 }
 
-/// `role` of a member (DCS-015).
+/// The `role` field of a member key (DCS-015).
 package enum MemberRole: String, Sendable, Hashable, Codable, CaseIterable {
     case primary
     case standbyLeader = "standby_leader"
     case replica
     case demoted
     case uninitialized
-    /// Promotion was ordered and has not come through yet; shown to callbacks as `primary`.
+    /// Promotion was requested but has not completed. Callbacks receive this role as `primary`.
     case promoted
 
-    /// Reads the word of any version; members older than 4.0 say `master` (DCS-015).
+    /// Parses a role, including `master`, which Patroni before 4.0 publishes (DCS-015).
     package init?(word: String) {
         if word == "master" { self = .primary } else { self.init(rawValue: word) }
     }
 
-    /// The role that callbacks are told (HA-302, HA-415).
+    /// The role name that is passed to callbacks (HA-302, HA-415).
     package var callbackName: String { self == .promoted ? MemberRole.primary.rawValue : rawValue }
 }

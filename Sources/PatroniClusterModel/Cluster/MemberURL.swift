@@ -1,12 +1,12 @@
-// A member's REST address taken apart: `http://host:port/patroni`.
+// Parses a member's REST API address, such as `http://host:port/patroni`.
 
-/// Scheme, host and port; the caller chooses the path.
+/// The scheme, host and port of a member's REST API. The caller supplies the path.
 package struct MemberURL: Sendable, Hashable {
     package let scheme: String
     package let host: String
     package let port: Int
 
-    /// Nil when the text is no HTTP address.
+    /// Returns nil if the text is not an HTTP or HTTPS URL.
     package init?(_ text: String) {
         guard let mark = text.firstRange(of: "://") else { return nil }
         scheme = text[..<mark.lowerBound].lowercased()
@@ -19,7 +19,7 @@ package struct MemberURL: Sendable, Hashable {
         (host, port) = parts
     }
 
-    /// Where the member of this address is asked about failsafe mode.
+    /// Returns the URL of the failsafe endpoint for a member's REST API address.
     package static func failsafe(_ address: String) -> String { MemberURL(address)?.url(path: "failsafe") ?? address }
 
     package func url(path: String) -> String { "\(scheme)://\(Endpoint(host: host, port: port))/\(path)" }

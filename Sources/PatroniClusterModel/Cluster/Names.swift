@@ -1,4 +1,4 @@
-// Names that would otherwise all be strings.
+// Typed wrappers for identifiers that would otherwise be plain strings.
 
 import PatroniSupport
 
@@ -18,8 +18,8 @@ package struct MemberName: Sendable, Hashable, Comparable, Codable, ExpressibleB
         try container.encode(text)
     }
 
-    /// The replication slot that this member streams from: PostgreSQL allows lower-case letters, digits and `_` in 63
-    /// characters, so everything else is folded (DCS-044).
+    /// The name of this member's replication slot. PostgreSQL allows up to 63 lowercase letters, digits and
+    /// underscores, so other characters are replaced (DCS-044).
     package var slotName: String {
         let isPlain = text.utf8.allSatisfy { byte in
             switch byte {
@@ -40,13 +40,13 @@ package struct MemberName: Sendable, Hashable, Comparable, Codable, ExpressibleB
     }
 }
 
-/// PostgreSQL's identity of a database cluster, made by `initdb`; a decimal number of ten or more digits.
+/// The system identifier that `initdb` assigns to a database cluster: a decimal number with at least ten digits.
 package struct SystemIdentifier: Sendable, Hashable, Codable, CustomStringConvertible {
     package let text: String
 
     private enum CodingKeys: String, CodingKey { case text }
 
-    /// Nil when the text can't be a system identifier (HA-029).
+    /// Returns nil if the text is not a valid system identifier (HA-029).
     package init?(_ text: String) {
         guard text.utf8.count >= 10, text.utf8.allSatisfy({ (0x30...0x39).contains($0) }) else { return nil }
         self.text = text
@@ -55,7 +55,7 @@ package struct SystemIdentifier: Sendable, Hashable, Codable, CustomStringConver
     package var description: String { text }
 }
 
-/// The store's version of one key, only good for compare-and-swap with the same store.
+/// The version of one DCS key. It is only meaningful for compare-and-swap on the same DCS.
 package struct KeyVersion: Sendable, Hashable, Codable, CustomStringConvertible {
     package let text: String
 
@@ -68,7 +68,7 @@ package struct KeyVersion: Sendable, Hashable, Codable, CustomStringConvertible 
 }
 
 extension MemberName {
-    /// As PostgreSQL shows it: an `application_name` has 63 bytes at most, and whole characters.
+    /// The name as PostgreSQL shows it in `application_name`: truncated to 63 bytes at a character boundary.
     package var shown: String {
         if text.utf8.count <= Self.longest { return text }
         var end = text.utf8.index(text.startIndex, offsetBy: Self.longest)
@@ -78,9 +78,10 @@ extension MemberName {
 
     package static let longest = 63
 
-    /// For sets of names as PostgreSQL compares them.
+    /// The truncated, lowercase name, for sets that must compare names as PostgreSQL does.
     package var folded: String { isLowerCase ? shown : shown.lowercased() }
 
-    /// True only for plain ASCII without capitals. Nearly all names are like that, and this cheap test runs every second.
+    /// Whether the name is ASCII without uppercase letters. This is a fast path for a comparison that runs every
+    /// second, and it applies to nearly all names.
     package var isLowerCase: Bool { text.utf8.allSatisfy { $0 < 0x80 && !(0x41...0x5A).contains($0) } }
 }

@@ -1,16 +1,19 @@
-// Which member of which cluster a request is for. An address is not an identity: it can be assigned to another host.
+// Identifies the cluster and member that a request is meant for. An address is not enough, because it can be reassigned
+// to another host.
 
 import PatroniSupport
 
-/// Absent fields match anything, because Patroni and older builds send fewer of them.
+/// The expected or actual identity of a member. A missing field matches anything, because Patroni and older builds send
+/// fewer fields.
 package struct PeerIdentity: Sendable, Hashable {
-    /// A request names its recipient in this header. A response that has it confirms that the recipient was checked.
+    /// The header in which a request names its recipient. A response that includes it confirms that the recipient was
+    /// checked.
     package static let header = "patroni-recipient"
 
-    // Percent-encoded, as in the header.
+    // The scope and name are percent-encoded, as in the header.
     private var scope: String?
     private var name: String?
-    /// More than one during a major upgrade.
+    /// The accepted system identifiers. There is more than one during a major upgrade.
     private var systemIdentifiers: Set<String>
 
     package init(scope: String?, name: MemberName?, systemIdentifiers: [SystemIdentifier?] = []) {
@@ -52,7 +55,8 @@ package struct PeerIdentity: Sendable, Hashable {
         return peer
     }
 
-    /// The groups of a Citus cluster share their scope, but each has its own system identifier.
+    /// This identity without system identifiers. The groups of a Citus cluster share their scope, but each has its own
+    /// system identifier.
     package var inAnyGroup: PeerIdentity {
         var identity = self
         identity.systemIdentifiers = []

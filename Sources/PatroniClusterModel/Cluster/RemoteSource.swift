@@ -1,28 +1,28 @@
-// Where a standby cluster replicates from: another cluster's primary, its archive, or both.
+// The replication source of a standby cluster: another cluster's primary, its WAL archive, or both.
 
 import PatroniSupport
 
-/// `standby_cluster` of the dynamic configuration (CFG-219 to CFG-223). At least one of host, port and restore_command
-/// is there (HA-221).
+/// The `standby_cluster` section of the dynamic configuration (CFG-219 to CFG-223). At least one of `host`, `port` and
+/// `restore_command` is set (HA-221).
 package struct RemoteSource: Sendable, Hashable, Codable {
     /// One host, or several separated by commas.
     package var hosts: String?
     /// One port for all hosts, or as many as there are hosts.
     package var ports: String?
-    /// The slot on the remote primary; nil: none is used (HA-223).
+    /// The replication slot on the remote primary, or nil if no slot is used (HA-223).
     package var slotName: String?
-    /// How members are filled, the standby leader as well as its replicas (HA-066); empty: `basebackup`.
+    /// The methods that create the standby leader and its replicas (HA-066). An empty list means `basebackup`.
     package var createReplicaMethods: [String] = []
     package var restoreCommand: String?
     package var archiveCleanupCommand: String?
-    /// Of the standby leader only (HA-225).
+    /// The apply delay, which affects only the standby leader (HA-225).
     package var recoveryMinApplyDelay: String?
 
     private enum CodingKeys: String, CodingKey {
         case hosts, ports, slotName, createReplicaMethods, restoreCommand, archiveCleanupCommand, recoveryMinApplyDelay
     }
 
-    /// Nil when the section makes no standby cluster.
+    /// Returns nil if the section does not define a standby cluster.
     package init?(_ section: JSONObject) {
         func text(_ key: String) -> String? {
             switch section[key] {
@@ -48,9 +48,9 @@ package struct RemoteSource: Sendable, Hashable, Codable {
         }
     }
 
-    /// There is a server to stream from; otherwise only an archive.
+    /// Whether there is a server to stream from, and not just an archive.
     package var hasServer: Bool { hosts != nil || ports != nil }
 
-    /// Any of several hosts may be a standby at the moment.
+    /// Whether several hosts are listed. Any of them might currently be a replica.
     package var hasSeveralHosts: Bool { hosts?.contains(",") ?? false }
 }

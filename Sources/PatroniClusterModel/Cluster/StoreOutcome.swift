@@ -1,20 +1,20 @@
-// What became of a request to the store. Three answers, never two: a lost answer is not a refusal.
+// Outcomes of DCS requests. There are always three, because a lost response is different from a rejection.
 
-/// Why the store gave no answer.
+/// The reason why a DCS request failed.
 package struct StoreFailure: Error, Sendable, Hashable, Codable, CustomStringConvertible {
     package enum Kind: String, Sendable, Hashable, Codable {
-        /// No server of the store could be reached, or none answered in time.
+        /// No DCS server was reachable or responded in time.
         case unreachable
-        /// The store answered that it can't work now: no quorum, no leader, overloaded.
+        /// The DCS reported that it is unavailable because it has no quorum, has no leader or is overloaded.
         case unavailable
-        /// The store refused the request: wrong password, missing rights.
+        /// The DCS rejected the request because of wrong credentials or missing permissions.
         case denied
-        /// The store's answer makes no sense.
+        /// The response from the DCS is malformed.
         case protocolViolation
     }
 
     package var kind: Kind
-    /// One line for the operator: what was tried, at which address, what came back.
+    /// A one-line message for the operator with the operation, the address and the error.
     package var explanation: String
 
     private enum CodingKeys: String, CodingKey { case kind, explanation }
@@ -27,13 +27,13 @@ package struct StoreFailure: Error, Sendable, Hashable, Codable, CustomStringCon
     package var description: String { explanation }
 }
 
-/// What became of a conditional write.
+/// The outcome of a conditional write.
 package enum WriteOutcome: Sendable, Hashable, Codable {
-    /// The value is in the store, under this version when the store tells one.
+    /// The value was written. The new version is included if the DCS reports one.
     case written(KeyVersion?)
-    /// The condition did not hold: another write was faster. Nothing was written.
+    /// Nothing was written, because another write changed the key first.
     case conflict
-    /// No answer: the write may have landed or not.
+    /// There was no response, so the write might or might not have been applied.
     case unknown(StoreFailure)
 
     private enum CodingKeys: String, CodingKey { case written, conflict, unknown }
@@ -42,17 +42,17 @@ package enum WriteOutcome: Sendable, Hashable, Codable {
     package var isUnknown: Bool { if case .unknown = self { true } else { false } }
 }
 
-/// What a store answers to a request for the leader key.
+/// The DCS's response to a request for the leader lock.
 package enum LeaderKeyAnswer: Sendable, Hashable {
-    /// This member holds the key for this long, counted from when the request was sent. It need not be the `ttl`: the store
-    /// decides.
+    /// This member holds the lock for the given time, measured from when the request was sent. The DCS determines that
+    /// time, so it can differ from `ttl`.
     case held(for: Duration)
-    /// Another member has the key; nil when the store didn't name it.
+    /// Another member holds the lock. The name is nil if the DCS did not report it.
     case lostTo(MemberName?)
-    /// No answer: this member may have the key or not.
+    /// There was no response, so this member might or might not hold the lock.
     case unknown(StoreFailure)
 
-    /// The same without the time, as the rules want to know it.
+    /// The response without the lease duration, as the rules use it.
     package var outcome: LeaderKeyOutcome {
         switch self {
         case .held: .held
@@ -64,12 +64,12 @@ package enum LeaderKeyAnswer: Sendable, Hashable {
     package var isHeld: Bool { outcome == .held }
 }
 
-/// What became of the leader key.
+/// The outcome of a request for the leader lock.
 package enum LeaderKeyOutcome: Sendable, Hashable, Codable {
     case held
-    /// Another member has the key; nil when the store didn't name it.
+    /// Another member holds the lock. The name is nil if the DCS did not report it.
     case lostTo(MemberName?)
-    /// No answer: this member may have the key or not.
+    /// There was no response, so this member might or might not hold the lock.
     case unknown(StoreFailure)
 
     private enum CodingKeys: String, CodingKey { case held, lostTo, unknown }

@@ -1,4 +1,4 @@
-// Which members hold every acknowledged commit: `sync`.
+// The `sync` key, which lists the members that have every acknowledged commit.
 
 import PatroniSupport
 
@@ -22,7 +22,8 @@ package struct SyncState: Sendable, Hashable, Codable {
 
     package var isEmpty: Bool { leader == nil }
 
-    /// Is this member the leader or a standby of the set? Names match without case (DCS-039).
+    /// Whether the member is the leader or one of the synchronous standbys. Names are compared case-insensitively
+    /// (DCS-039).
     package func contains(_ name: MemberName) -> Bool { leader?.matches(name) == true || hasStandby(name) }
     package func hasStandby(_ name: MemberName) -> Bool { standbys.contains { $0.matches(name) } }
 
@@ -35,7 +36,7 @@ package struct SyncState: Sendable, Hashable, Codable {
         ]
     }
 
-    /// Missing or unreadable text is the empty state.
+    /// Parses the key. Missing or malformed text produces the empty state.
     package init(stored text: String?, version: KeyVersion?) {
         self = .none
         self.version = version
@@ -44,14 +45,15 @@ package struct SyncState: Sendable, Hashable, Codable {
         }
         leader = MemberName(name)
         let number = parsed["quorum"]
-        // The rules add to this number, which must not overflow.
+        // The quorum is clamped so that the rules can add to it without overflow.
         quorum = Int(Int32(clamping: number?.int ?? number?.string.flatMap { Int64($0) } ?? 0))
         standbys = (parsed["sync_standby"]?.string ?? "").split(separator: ",").map { MemberName(String($0)) }
     }
 }
 
 extension MemberName {
-    /// Sameness where PostgreSQL folds case (application names in synchronous_standby_names), and where it has cut one of them.
+    /// Compares names as PostgreSQL compares application names in `synchronous_standby_names`: case-insensitively, and
+    /// allowing for truncation.
     package func matches(_ other: MemberName) -> Bool {
         if text == other.text { return true }
         let (own, theirs) = (text.utf8.count, other.text.utf8.count)

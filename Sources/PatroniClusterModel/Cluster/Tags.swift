@@ -1,4 +1,4 @@
-// A member's tags: what the operator wrote, and what it means.
+// A member's tags and their interpretation.
 
 import PatroniSupport
 
@@ -15,7 +15,7 @@ package struct Tags: Sendable, Hashable, Codable {
         return Self.truth(value)
     }
 
-    /// Patroni's lenient reading of a boolean (CFG-036); nil when it is none.
+    /// Parses a boolean as leniently as Patroni does (CFG-036). Returns nil if the value is not a boolean.
     package static func truth(_ value: JSON) -> Bool? {
         let text: String
         switch value {
@@ -39,16 +39,16 @@ package struct Tags: Sendable, Hashable, Codable {
         }
     }
 
-    /// May this member become leader (HA-340)? The boolean tag wins over the priority.
+    /// Whether this member can become the leader (HA-340). `nofailover` takes precedence over `failover_priority`.
     package var mayLead: Bool {
         if let nofailover = flag("nofailover") { return !nofailover }
         return (priority("failover_priority") ?? 1) > 0
     }
 
-    /// Decides between members with equal WAL positions (HA-339); 0 for one that may not lead.
+    /// The tie-breaker between members at the same LSN (HA-339). It is 0 for a member tagged `nofailover`.
     package var failoverPriority: Int { flag("nofailover") == true ? 0 : priority("failover_priority") ?? 1 }
 
-    /// May commits wait for this member? As with the leadership, the boolean tag wins (HA-341).
+    /// Whether this member can be a synchronous standby. `nosync` takes precedence over `sync_priority` (HA-341).
     package var maySync: Bool {
         if let nosync = flag("nosync") { return !nosync }
         return (priority("sync_priority") ?? 1) > 0
@@ -56,7 +56,7 @@ package struct Tags: Sendable, Hashable, Codable {
 
     package var syncPriority: Int { flag("nosync") == true ? 0 : priority("sync_priority") ?? 1 }
 
-    /// The tags of a member that no commit shall wait for (HA-155).
+    /// These tags, changed so that the member cannot be a synchronous standby (HA-155).
     package var withoutSynchronous: Tags {
         var copy = self
         copy.values["nosync"] = true
@@ -66,14 +66,15 @@ package struct Tags: Sendable, Hashable, Codable {
 
     package var isCloneSource: Bool { flag("clonefrom") ?? false }
     package var excludesLoadBalancing: Bool { flag("noloadbalance") ?? false }
-    /// Replicates from the archive only, never over a connection (CFG-200).
+    /// Whether the member restores WAL only from the archive and never streams (CFG-200).
     package var isArchiveOnly: Bool { flag("nostream") ?? false }
-    /// The member this one wants to stream from (CFG-199).
+    /// The member to stream from, according to the `replicatefrom` tag (CFG-199).
     package var upstream: MemberName? { values["replicatefrom"]?.string.map { MemberName($0) } }
 
     private static let builtin: Set<String> = ["clonefrom", "nofailover", "noloadbalance", "nosync", "nostream"]
 
-    /// What is published: false built-in tags are left out unless their priority stands beside them (CFG-202).
+    /// The tags to publish. Built-in tags that are false are omitted unless the corresponding priority tag is set
+    /// (CFG-202).
     package var published: JSONObject {
         JSONObject(
             values.pairs.filter { pair in
@@ -85,7 +86,7 @@ package struct Tags: Sendable, Hashable, Codable {
 }
 
 extension JSON {
-    /// Counts as "nothing" the way Patroni sees it: null, false, zero, empty.
+    /// Whether Python, and therefore Patroni, treats the value as false: null, false, zero or empty.
     package var isFalsy: Bool {
         switch self {
         case .null: true

@@ -1,9 +1,9 @@
-// The standbys that may take over from a silent leader, as one version of a key in the store names them.
+// One version of the list of standbys that can take over from an unreachable leader.
 
 import PatroniSupport
 
-/// Where commits wait for standbys the list is `/sync`. Where they don't, `/sync` has to stay empty for Patroni and its tools,
-/// and the list is the key `successors`: any one of its standbys may take over, so its quorum is zero.
+/// With synchronous replication, the list is `/sync`. With asynchronous replication, `/sync` must stay empty for
+/// Patroni and its tools, so the list is the `successors` key. Any one successor can take over, so its quorum is zero.
 package struct TakeoverList: Sendable, Hashable, Codable {
     package enum Key: String, Sendable, Hashable, Codable {
         case sync
@@ -15,8 +15,8 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package let standbys: [MemberName]
     /// A takeover needs one seal more than this.
     package let quorum: Int
-    /// No standby seals on this version sooner after a heartbeat. It is part of the list, so that leader and standbys count the
-    /// same time, whichever settings each has seen.
+    /// The minimum time between a heartbeat and a seal on this version. It is stored in the list, so that the leader
+    /// and the standbys use the same value even if their settings differ.
     package let silence: Duration
     package var version: KeyVersion?
 
@@ -29,7 +29,7 @@ package struct TakeoverList: Sendable, Hashable, Codable {
         (silence, version) = (Heartbeat.promise, sync.version)
     }
 
-    /// The successors of `leader`.
+    /// Creates the `successors` list of `leader`.
     package init(of leader: MemberName?, _ standbys: [MemberName], after silence: Duration, version: KeyVersion? = nil)
     {
         (key, self.leader, self.standbys, quorum) = (.successors, leader, standbys, 0)
@@ -39,7 +39,8 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     package func isLed(by name: MemberName) -> Bool { leader?.matches(name) == true }
     package func hasStandby(_ name: MemberName) -> Bool { standbys.contains { $0.matches(name) } }
 
-    /// The version as heartbeats and seals name it. Two keys may have equal versions, so that of `successors` names its key.
+    /// The version as used in heartbeats and seals. Two keys can have equal versions, so the stamp for `successors`
+    /// includes the key name.
     package var stamp: KeyVersion? { key == .sync ? version : version.map { KeyVersion("\(key.rawValue) \($0)") } }
 
     package func with(_ version: KeyVersion?) -> TakeoverList {
@@ -49,7 +50,7 @@ package struct TakeoverList: Sendable, Hashable, Codable {
     }
 }
 
-// MARK: the key `successors`
+// MARK: The `successors` key
 
 extension TakeoverList {
     package var json: JSONObject {
@@ -60,7 +61,7 @@ extension TakeoverList {
         ]
     }
 
-    /// Missing or unreadable text is the empty list.
+    /// Parses the key. Missing or malformed text produces the empty list.
     init(stored text: String?, version: KeyVersion?) {
         guard let text, let parsed = try? JSON.parse(text), let name = parsed["leader"]?.string, !name.isEmpty,
             let silence = parsed["silence"]?.int.flatMap(Int32.init(exactly:))
@@ -74,24 +75,24 @@ extension TakeoverList {
 }
 
 extension ClusterSettings {
-    /// The list by which standbys take over from a silent leader, outside maintenance mode; nil: they wait for its lease.
+    /// The list that sealed failover uses outside maintenance mode, or nil if standbys wait for the lease to expire.
     package var takeoverKey: TakeoverList.Key? {
         guard allowsSealedFailover, !isStandbyCluster else { return nil }
         return isSynchronous ? .sync : sealsAlways ? .successors : nil
     }
 
-    /// How long standbys hear nothing of the leader before they give it up. Where commits don't wait a failover loses the last of
-    /// them, so a machine gets more time to come back.
+    /// How long the leader must be unreachable before standbys seal. The default is longer with asynchronous
+    /// replication, because a failover then loses the latest commits.
     package var takeoverSilence: Duration {
         sealedFailoverSilence ?? (takeoverKey == .successors ? .seconds(5) : Heartbeat.promise)
     }
 
-    /// How long a standby promises not to seal after a heartbeat. The key `successors` records its own silence.
+    /// How long a standby promises not to seal after a heartbeat. The `successors` key stores its own timeout.
     package var heartbeatPromise: Duration { takeoverKey == .sync ? takeoverSilence : Heartbeat.promise }
 }
 
 extension Cluster {
-    /// The list that counts under these settings.
+    /// Returns the takeover list that applies under these settings.
     package func takeoverList(_ settings: ClusterSettings) -> TakeoverList {
         settings.takeoverKey == .successors ? successors : TakeoverList(sync)
     }

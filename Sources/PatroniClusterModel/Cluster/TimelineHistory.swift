@@ -1,4 +1,4 @@
-// Where every timeline of the cluster ended, and the leader of the next one: `history`.
+// The `history` key, which records where each timeline ended and which member was promoted next.
 
 import PatroniSupport
 
@@ -7,10 +7,10 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     package struct Row: Sendable, Hashable, Codable {
         /// The timeline that ended.
         package var timeline: Timeline
-        /// Where it ended.
+        /// The LSN at which the timeline ended.
         package var switchpoint: LSN
         package var reason: String
-        /// ISO time of the promotion, as written.
+        /// The time of the promotion in ISO format, exactly as stored.
         package var time: String?
         package var newLeader: MemberName?
 
@@ -36,7 +36,8 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
     /// The timeline the cluster is on now (DCS-041).
     package var current: Timeline { rows.last.map(\.timeline.next) ?? Timeline(1) }
 
-    /// Readers take the timeline after the last row's for the current one. So a row is added where numbers were left out.
+    /// Adds a placeholder row if timeline numbers were skipped, because readers assume that the current timeline
+    /// directly follows the last row.
     package mutating func reach(_ timeline: Timeline) {
         guard let last = rows.last, last.timeline.next < timeline else { return }
         let before = Timeline(timeline.rawValue - 1)
@@ -47,7 +48,7 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
                 newLeader: last.newLeader))
     }
 
-    /// 0: all.
+    /// Keeps only the newest `count` rows. Zero keeps all rows.
     package mutating func keepNewest(_ count: Int) { if count > 0 { rows = rows.suffix(count) } }
 
     package var json: JSON {
@@ -64,7 +65,8 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
             })
     }
 
-    /// Nil when the text is not an array; rows that can't be read are left out. Older rows have three or four columns (HA-418).
+    /// Returns nil if the text is not a JSON array. Malformed rows are skipped. Older rows have three or four columns
+    /// (HA-418).
     package init?(stored text: String) {
         guard let parsed = try? JSON.parse(text), let array = parsed.array else { return nil }
         rows = array.compactMap { entry in
@@ -79,7 +81,7 @@ package struct TimelineHistory: Sendable, Hashable, Codable {
         }
     }
 
-    /// Reads PostgreSQL's own `<timeline>.history` file: columns timeline, switchpoint, reason.
+    /// Parses a PostgreSQL `<timeline>.history` file, whose columns are timeline, switchpoint and reason.
     package init(historyFile text: String) {
         rows = text.splitAtLineFeeds().compactMap { line in
             let columns = line.split(separator: "\t", maxSplits: 2)

@@ -1,13 +1,13 @@
-// A change of the shared configuration that is undone unless it is confirmed: what is stored about it, and when it is undone.
+// A change to the dynamic configuration that is rolled back unless it is confirmed in time.
 
 import PatroniSupport
 
-/// Stands inside the `config` key, beside what it has changed: both are written at once, in every store. Patroni's members pass
-/// over names that they don't know.
+/// A pending change. It is stored inside the `config` key, so that every DCS writes it atomically with the changed
+/// settings. Members that run Patroni ignore the unknown field.
 package struct UnconfirmedChange: Sendable, Hashable {
     package static let key = "unconfirmed_change"
 
-    /// One value of the configuration; nil: there was none.
+    /// The change to one setting. A nil value means that the setting is absent.
     package struct Part: Sendable, Hashable {
         package var path: [String]
         package var before: JSON?
@@ -30,7 +30,7 @@ package struct UnconfirmedChange: Sendable, Hashable {
         parts = Self.difference(.object(old), .object(new), at: [])
     }
 
-    /// Compares single values, so that later changes beside them survive the undoing.
+    /// Compares individual values, so that a rollback preserves later changes to other values.
     private static func difference(_ old: JSON?, _ new: JSON?, at path: [String]) -> [Part] {
         if old == new { return [] }
         guard old.isTable, new.isTable else { return [Part(path: path, before: old, after: new)] }
@@ -41,17 +41,18 @@ package struct UnconfirmedChange: Sendable, Hashable {
 }
 
 extension JSON? {
-    /// An empty table is a value of its own; a missing value may become a table.
+    /// Whether the value is compared key by key. An empty object is a single value, and a missing value can become an
+    /// object.
     fileprivate var isTable: Bool {
         guard let self else { return true }
         return self.object?.isEmpty == false
     }
 }
 
-// MARK: in the store
+// MARK: Storage
 
 extension UnconfirmedChange {
-    /// Nil when there is none, or none that can be read.
+    /// Returns nil if the configuration has no pending change or the entry is malformed.
     package init?(in values: JSONObject) {
         guard let json = values[Self.key], let until = json["until"]?.wallTime,
             let parts = json["changes"]?.array
@@ -63,7 +64,7 @@ extension UnconfirmedChange {
         }
     }
 
-    /// `values` with this beside them.
+    /// Returns `values` with this pending change added.
     package func added(to values: JSONObject) -> JSONObject {
         var values = values
         let changes = parts.map { part -> JSON in
@@ -76,7 +77,7 @@ extension UnconfirmedChange {
         return values
     }
 
-    /// The change counts for good.
+    /// Returns `values` without the pending change, which makes the change permanent.
     package static func confirmed(in values: JSONObject) -> JSONObject {
         var values = values
         values[key] = nil
@@ -88,16 +89,16 @@ extension [UnconfirmedChange.Part] {
     package var names: String { map(\.name).joined(separator: ", ") }
 }
 
-// MARK: the way back
+// MARK: Rollback
 
 extension UnconfirmedChange {
     package struct Undoing: Sendable, Hashable {
         package var values: JSONObject
         package var undone: [Part] = []
-        /// Values that were changed again since: the newer ones stay.
+        /// The settings that have been changed again since. Their newer values are kept.
         package var kept: [Part] = []
 
-        /// For the agent's log and for the operator who made the change.
+        /// A summary for the agent's log and for the operator who made the change.
         package var report: String {
             let stays = kept.isEmpty ? "" : "; changed again since, so left as it is: \(kept.names)"
             return undone.isEmpty
@@ -122,17 +123,18 @@ extension UnconfirmedChange {
 
     package enum Step: Sendable, Hashable {
         case nothing
-        /// The change may still be confirmed.
+        /// The change can still be confirmed.
         case wait(Duration)
         case undo(Undoing)
     }
 
-    /// How much later than the leader the other members undo a change.
+    /// How much later than the leader the other members roll back a change.
     package static func patience(loopWait: Duration) -> Duration { loopWait * 2 + .seconds(5) }
 
-    /// What a member has to do about `values` of the store. The leader undoes the change when the time is over. The others do it
-    /// a while later: the change may be what keeps every member from leading, and a leader that runs Patroni never undoes it. The
-    /// write names the version that this was decided on, so that no change is undone twice, and no newer one is overwritten.
+    /// Decides what a member does about a pending change in `values`. The leader rolls it back at the deadline. The
+    /// other members do so later, because the change might prevent any member from becoming leader, and a leader that
+    /// runs Patroni never rolls back. The write is conditional on the version that was read, so a change is never
+    /// rolled back twice and a newer one is never overwritten.
     package static func step(_ values: JSONObject, at now: WallTime, leads: Bool, loopWait: Duration) -> Step {
         guard let change = UnconfirmedChange(in: values) else { return .nothing }
         let patience = leads ? .zero : Self.patience(loopWait: loopWait)

@@ -11,7 +11,7 @@ package enum LossEvent: Sendable, Hashable {
     /// Contains no control characters except tabs, which mark the line breaks for display.
     case statement(String)
     case commit
-    /// Something that was lost is missing from the stream.
+    /// Some lost data is missing from the stream, for the given reason.
     case gap(String)
     /// The decoder is still working.
     case progress
@@ -53,7 +53,7 @@ package enum LossEvent: Sendable, Hashable {
 /// Splits a byte stream into events. An unterminated last line is never returned.
 package struct LossEventParser {
     private var partial: [UInt8] = []
-    /// A line was not understood. No further events are returned.
+    /// Whether a line could not be parsed. No further events are returned after that.
     package private(set) var hasFailed = false
 
     package init() {}

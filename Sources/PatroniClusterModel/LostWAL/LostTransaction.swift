@@ -11,7 +11,7 @@ package struct LostTransaction: Sendable, Hashable {
     package var reasons: [String] = []
     /// Statements that must run first, in the same transaction. They fail if a table definition has changed.
     package var checks: [String] = []
-    /// One statement or comment each.
+    /// The transaction's SQL, with one statement or comment per element.
     package var statements: [String] = []
 
     package init(number: UInt32, at: WallTime) { (self.number, self.at) = (number, at) }
@@ -35,7 +35,7 @@ package struct LostTransaction: Sendable, Hashable {
         return out
     }
 
-    /// A transaction is exact only if the JSON states so, which that of earlier versions does not.
+    /// Parses a transaction. It is exact only if the JSON states so, and JSON from earlier versions never does.
     package init?(json: JSON) {
         guard let number = json["transaction"]?.int.flatMap({ UInt32(exactly: $0) }),
             let at = json["committed"]?.wallTime
@@ -52,7 +52,7 @@ package struct LostTransaction: Sendable, Hashable {
     }
 }
 
-/// The transactions of one tail of WAL.
+/// The lost transactions in one diverged WAL tail.
 package struct LostChanges: Sendable, Hashable {
     package var tail: LostTail
     package var transactions: [LostTransaction]
@@ -77,8 +77,8 @@ package struct LostChanges: Sendable, Hashable {
     }
 }
 
-/// Builds ``LostChanges`` for clients that execute each transaction by itself and do not look at `exact`: an exact
-/// transaction includes its session setup, and any other consists of comments.
+/// Builds ``LostChanges`` for clients that execute each transaction separately and ignore `exact`. An exact transaction
+/// therefore includes its session setup, and any other transaction consists only of comments.
 package struct LostChangesCollector {
     package private(set) var changes: LostChanges
     private var setup: [String] = []

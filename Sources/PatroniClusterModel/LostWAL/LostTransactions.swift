@@ -1,36 +1,39 @@
-// What a member had committed and the cluster has not: told of each end of WAL that was thrown away.
+// Describes transactions that a member committed but the cluster does not have, for each diverged WAL tail that was
+// discarded.
 
 import PatroniSupport
 
-/// One end of one member's WAL, from where the leader's history left it.
+/// The tail of a member's WAL, starting where the leader's history diverged from it.
 package struct LostTail: Sendable, Hashable {
     package var member: MemberName
-    /// When it was thrown away.
+    /// When the WAL was discarded.
     package var at: WallTime
     package var systemIdentifier: SystemIdentifier?
     /// PostgreSQL's major version.
     package var version: Int?
-    /// The member's timelines, the newest first.
+    /// The member's timelines, newest first.
     package var timelines: [Timeline] = []
-    /// The timeline that both have in common last.
+    /// The last timeline that the member and the leader have in common.
     package var timeline: Timeline
-    /// Where the leader's history leaves it.
+    /// The LSN at which the leader's history diverges from that timeline.
     package var fork: LSN
-    /// Where this member's WAL ended; nil: it could not be read.
+    /// The end of this member's WAL, or nil if it could not be read.
     package var end: LSN?
-    /// What was lost; nil: ``problems`` say why that is not known.
+    /// The lost transactions, or nil if they are unknown for the reasons in ``problems``.
     package var loss: Loss?
-    /// The folder with the WAL; nil: none was kept.
+    /// The directory with the preserved WAL, or nil if none was preserved.
     package var folder: String?
-    /// Where the kept WAL begins: as far before the fork as transactions reach that were open there.
+    /// The start of the preserved WAL. It precedes the fork far enough to include the transactions that were open
+    /// there.
     package var begin: LSN?
-    /// What could not be read or kept, and why.
+    /// Messages about WAL that could not be read or preserved.
     package var problems: [String] = []
-    /// The catalogue could be asked for the names of tables.
+    /// Whether the table names could be looked up in the system catalog.
     package var isNamed = true
-    /// The record of it survives the agent.
+    /// Whether this record was saved to disk.
     package var isWritten = true
-    /// Whether all WAL from the fork to its known end was read. Nil in records of earlier versions, which did not check.
+    /// Whether all WAL from the fork to its known end was read. It is nil in records from earlier versions, which did
+    /// not check.
     package var isReadToEnd: Bool?
     /// The data directory was created from a base backup, so the member was not the primary of timeline 1.
     package var isClone = false
@@ -42,18 +45,18 @@ package struct LostTail: Sendable, Hashable {
     /// Identifies the tail among those of its member.
     package var id: String { "\(timeline.rawValue)-\(fork.rawValue)-\(at.microseconds)" }
 
-    /// Both speak of the same end of the same member's WAL.
+    /// Whether both records describe the same WAL tail.
     package func isSame(as other: LostTail) -> Bool {
         (systemIdentifier, timeline, fork) == (other.systemIdentifier, other.timeline, other.fork)
     }
 }
 
-/// Transactions that no longer exist.
+/// A summary of lost transactions.
 package struct Loss: Sendable, Hashable {
     package var transactions = 0
-    /// Transactions that changed definitions, rights or statistics only.
+    /// The number of transactions that changed only definitions, privileges or statistics.
     package var catalogueChanges = 0
-    /// Prepared, and neither committed nor rolled back.
+    /// The number of transactions that were prepared but neither committed nor rolled back.
     package var prepared = 0
     package var firstCommit: WallTime?
     package var lastCommit: WallTime?
@@ -68,28 +71,29 @@ package struct Loss: Sendable, Hashable {
 /// The lost changes of one table.
 package struct LostRows: Sendable, Hashable {
     package var database: String
-    /// With its schema, quoted as SQL needs it; without a name in the catalogue the number of its file.
+    /// The schema-qualified, quoted table name, or the file number if the catalog has no name for it.
     package var table: String
     package var inserted = 0
     package var updated = 0
     package var deleted = 0
-    /// What else happened to the table.
+    /// Any change to the table as a whole.
     package var fate: Fate?
 
     package enum Fate: String, Sendable, Hashable {
-        /// The table was made by a lost transaction, so it is lost itself.
+        /// The table was created by a lost transaction, so it is lost too.
         case made
         case truncated
-        /// Its file went in a transaction that made others: by TRUNCATE, by what writes a table anew as VACUUM FULL does, or by DROP.
+        /// The table's file was removed by a transaction that also created files: by TRUNCATE, by a rewrite such as
+        /// VACUUM FULL, or by DROP.
         case replaced
-        /// The cluster still has it.
+        /// A lost transaction dropped the table, so the cluster still has it.
         case dropped
     }
 
     package init(database: String, table: String) { (self.database, self.table) = (database, table) }
 }
 
-// MARK: as JSON
+// MARK: JSON
 
 extension LostTail {
     package var json: JSONObject {
@@ -173,10 +177,10 @@ extension LostRows {
     }
 }
 
-// MARK: in words
+// MARK: Text
 
 extension LostTail {
-    /// One sentence without its full stop.
+    /// A one-sentence summary without a full stop.
     package var sentence: String {
         guard let loss else {
             return "what \(member) had alone is not known: \(problems.first ?? "its WAL could not be read")"
@@ -187,12 +191,12 @@ extension LostTail {
 }
 
 extension LostTail {
-    /// A line for each table, and for each thing that is not known.
+    /// One line for each table and each problem.
     package var lines: [String] { (loss?.tables.map { "\($0)" } ?? []) + problems }
 }
 
 extension LostRows: CustomStringConvertible {
-    /// `app: public.orders +3 ~1 -2`.
+    /// The changes in the form `app: public.orders +3 ~1 -2`.
     package var description: String {
         let counts = [("+", inserted), ("~", updated), ("-", deleted)].filter { $0.1 != 0 }
         return "\(database): \(table)".escapedForDisplay + counts.map { " \($0.0)\($0.1)" }.joined()
@@ -201,7 +205,7 @@ extension LostRows: CustomStringConvertible {
 }
 
 extension Loss {
-    /// `3 transactions with 5 rows`.
+    /// A summary such as `3 transactions with 5 rows`.
     package var summary: String {
         var parts: [String] = []
         if transactions > 0 {

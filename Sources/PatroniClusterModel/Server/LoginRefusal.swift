@@ -1,13 +1,13 @@
-// PostgreSQL runs but refuses this agent's login: what it said, and what an operator can do about it.
+// Describes why a running PostgreSQL rejects the agent's connection, and how an operator can fix it.
 
-/// A refusal is a sign of life: the server goes on serving the clients that are connected.
+/// A rejected connection. It proves that the server is alive, and connected clients are still being served.
 package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertible {
     package enum Cause: String, Sendable, Hashable, Codable {
-        /// No line of pg_hba.conf lets the agent in.
+        /// No `pg_hba.conf` entry allows the agent's connection.
         case access
-        /// The wrong password, or a role that may not log in.
+        /// The password is wrong, or the role is not allowed to log in.
         case login
-        /// All connections are taken.
+        /// All connection slots are in use.
         case connections
         /// PostgreSQL accepts connections, but not at the address that the agent uses.
         case address
@@ -15,7 +15,7 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
     }
 
     package var cause: Cause
-    /// In the words of PostgreSQL, or of libpq.
+    /// The error message from PostgreSQL or libpq.
     package var words: String
 
     private enum CodingKeys: String, CodingKey { case cause, words }
@@ -43,6 +43,6 @@ package struct LoginRefusal: Sendable, Hashable, Codable, CustomStringConvertibl
 }
 
 extension ServerStatus {
-    /// Why a running server can't be queried; nil: it can be, or is not known to run.
+    /// Why the running server cannot be queried. It is nil if the server can be queried or is not known to be running.
     package var refusal: LoginRefusal? { running?.refusal }
 }

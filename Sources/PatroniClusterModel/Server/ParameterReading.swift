@@ -1,4 +1,4 @@
-// What the running PostgreSQL says about one of its parameters: its value, and every place that sets it.
+// The value of one parameter on the running PostgreSQL, and every source that sets it.
 
 package struct ParameterReading: Sendable, Hashable {
     /// One line of a configuration file.
@@ -13,21 +13,22 @@ package struct ParameterReading: Sendable, Hashable {
     }
 
     package var name: String
-    /// With its unit, as `SHOW` prints it.
+    /// The value with its unit, as `SHOW` prints it.
     package var value: String
-    /// `postmaster`, `sighup`, `user` and so on: who can change it, and when that counts.
+    /// The parameter's context, such as `postmaster`, `sighup` or `user`, which determines who can change it and when a
+    /// change takes effect.
     package var context: String
-    /// Where the value came from: `command line`, `configuration file`, `default` and so on.
+    /// The source of the value, such as `command line`, `configuration file` or `default`.
     package var source: String
-    /// The files hold another value, which waits for a restart.
+    /// Whether the configuration files have a different value that requires a restart.
     package var isPendingRestart: Bool
-    /// PostgreSQL's own.
+    /// PostgreSQL's built-in default.
     package var fallback: String
-    /// In the order in which they are read: the last one wins.
+    /// The configuration file entries in the order in which they are read. The last one wins.
     package var entries: [Entry]
-    /// `ALTER ROLE … SET` and `ALTER DATABASE … SET`: the role or database, and the value.
+    /// The overrides from `ALTER ROLE … SET` and `ALTER DATABASE … SET`, each with its role or database and its value.
     package var exceptions: [String]
-    /// False: PostgreSQL runs, and has no such parameter.
+    /// False if the running PostgreSQL has no such parameter.
     package var isKnown = true
 
     package init(

@@ -1,8 +1,8 @@
-// What another member answered when asked directly (GET /patroni).
+// The status that another member returns from `GET /patroni`.
 
 import PatroniSupport
 
-/// One member's answer, or its silence.
+/// The result of querying one member. `response` is nil if the member is unreachable.
 package struct PeerStatus: Sendable, Hashable, Codable {
     package var name: MemberName
     package var answer: PeerAnswer?
@@ -17,18 +17,19 @@ package struct PeerStatus: Sendable, Hashable, Codable {
     package var isReachable: Bool { answer != nil }
 }
 
-/// The parts of a status page that the rules look at (API-204).
+/// The fields of a status page that the rules use (API-204).
 package struct PeerAnswer: Sendable, Hashable, Codable {
     package var isInRecovery: Bool
-    /// Larger of received and replayed on a standby, written on a primary; nil when PostgreSQL doesn't run.
+    /// The write LSN of a primary, or the larger of the received and replayed LSN of a replica. It is nil if PostgreSQL
+    /// is not running.
     package var position: LSN?
     package var timeline: Timeline?
     package var tags: Tags
     package var hasWatchdogFailed: Bool
     package var dcsLastSeen: Int64
-    /// The member receives WAL, so its position may be another one in a moment.
+    /// Whether the member is streaming WAL, so that its LSN can still change.
     package var isReceiving: Bool
-    /// Nil when the member didn't tell.
+    /// The system identifier, or nil if the member did not report it.
     package var systemIdentifier: SystemIdentifier?
     /// The leader that the member allows to continue in failsafe mode. Patroni and older builds do not report it.
     package var failsafeLeader: MemberName?
@@ -51,7 +52,7 @@ package struct PeerAnswer: Sendable, Hashable, Codable {
         self.isReceiving = isReceiving
     }
 
-    /// Reads another member's status page; `wal` is the name older versions use for `xlog` (API-190, API-204).
+    /// Parses another member's status page. Older versions use the name `wal` for `xlog` (API-190, API-204).
     package init?(statusPage: JSON) {
         guard let page = statusPage.object else { return nil }
         let wal = (page["xlog"] ?? page["wal"])?.object

@@ -1,12 +1,12 @@
-// What this member's own PostgreSQL is doing, as one look found it.
+// The observed state of this member's PostgreSQL.
 
 import PatroniSupport
 
-/// The data directory before anything is started.
+/// The state of the data directory.
 package enum DataDirectory: Sendable, Hashable, Codable {
-    /// Missing or without anything in it: a place for a new cluster or a new replica.
+    /// The directory is missing or empty, so it can receive a new cluster or replica.
     case empty
-    /// The directory can't be read: never the same as empty (HA-391).
+    /// The directory cannot be read. This is never treated as empty (HA-391).
     case inaccessible(String)
     /// There are files, but no system identifier could be read (HA-029).
     case unreadable(String)
@@ -15,7 +15,7 @@ package enum DataDirectory: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey { case empty, inaccessible, unreadable, holds }
 }
 
-/// What `pg_controldata` says.
+/// The relevant output of `pg_controldata`.
 package struct ControlData: Sendable, Hashable, Codable {
     package var systemIdentifier: SystemIdentifier
     package var state: ControlState
@@ -24,7 +24,7 @@ package struct ControlData: Sendable, Hashable, Codable {
     package var checkpoint: LSN?
     package var minimumRecoveryEnd: LSN?
     package var minimumRecoveryTimeline: Timeline?
-    /// wal_log_hints or data checksums are on: pg_rewind can work.
+    /// Whether pg_rewind can work, because `wal_log_hints` or data checksums are enabled.
     package var allowsRewind: Bool
 
     private enum CodingKeys: String, CodingKey {
@@ -46,7 +46,8 @@ package struct ControlData: Sendable, Hashable, Codable {
 }
 
 extension ControlData {
-    /// A promotion shows in the checkpoint's timeline only after its first checkpoint, but at once in the other one.
+    /// The newer of the two timelines. A promotion changes the minimum recovery timeline immediately, but the
+    /// checkpoint's timeline only at the next checkpoint.
     package var newestTimeline: Timeline? { [timeline, minimumRecoveryTimeline].compactMap { $0 }.max() }
 }
 
@@ -60,7 +61,7 @@ package enum ControlState: String, Sendable, Hashable, Codable {
     case inArchiveRecovery = "in archive recovery"
     case inProduction = "in production"
 
-    /// The server stopped without a final checkpoint, or still runs.
+    /// Whether the server stopped without a shutdown checkpoint or is still running.
     package var isUnclean: Bool { self != .shutDown && self != .shutDownInRecovery }
     /// The server last ran as a primary, cleanly stopped or not.
     package var wasPrimary: Bool {
@@ -71,15 +72,15 @@ package enum ControlState: String, Sendable, Hashable, Codable {
     }
 }
 
-/// The server process and what it answers.
+/// The state of the server process.
 package enum ServerStatus: Sendable, Hashable, Codable {
-    /// No postmaster.
+    /// No postmaster is running.
     case stopped
     /// A postmaster that does not accept connections yet.
     case starting
-    /// A postmaster that accepts connections and answered.
+    /// The postmaster accepts connections and responded to the status query.
     case running(RunningServer)
-    /// A postmaster that did not answer within its deadline: busy, hung or its disk is gone.
+    /// The postmaster did not respond in time. It might be overloaded or hung, or its disk might have failed.
     case unresponsive(String)
 
     private enum CodingKeys: String, CodingKey { case stopped, starting, running, unresponsive }
@@ -89,10 +90,10 @@ package enum ServerStatus: Sendable, Hashable, Codable {
     package var isPrimary: Bool { running?.isPrimary ?? false }
 }
 
-/// An answering server.
+/// The status of a server that responds to queries.
 package struct RunningServer: Sendable, Hashable, Codable {
     package enum Recovery: Sendable, Hashable, Codable {
-        /// Not in recovery: a primary that accepts writes up to `position`.
+        /// The server is a primary, and `position` is its current write LSN.
         case primary(position: LSN)
         case standby(StandbyProgress)
 
@@ -102,10 +103,10 @@ package struct RunningServer: Sendable, Hashable, Codable {
 
     package var recovery: Recovery
     package var timeline: Timeline?
-    /// As in `server_version_num`, e.g. 150018.
+    /// The version in the format of `server_version_num`, such as 150018.
     package var version: Int
     package var postmasterStart: WallTime?
-    /// PostgreSQL answers, but refuses this agent's login: the other values come from elsewhere.
+    /// Set if PostgreSQL rejects the agent's connection. The other values then come from other sources.
     package var refusal: LoginRefusal?
 
     private enum CodingKeys: String, CodingKey { case recovery, timeline, version, postmasterStart, refusal }
@@ -121,7 +122,7 @@ package struct RunningServer: Sendable, Hashable, Codable {
     package var standby: StandbyProgress? { if case .standby(let progress) = recovery { progress } else { nil } }
     package var isStreaming: Bool { standby?.isStreaming ?? false }
 
-    /// The position that counts in a leader race: written, or the larger of received and replayed.
+    /// The LSN used in a leader race: the write LSN, or the larger of the received and replayed LSN.
     package var position: LSN {
         switch recovery {
         case .primary(let position): position
@@ -130,18 +131,18 @@ package struct RunningServer: Sendable, Hashable, Codable {
     }
 }
 
-/// How far a standby is.
+/// The replication progress of a replica.
 package struct StandbyProgress: Sendable, Hashable, Codable {
     package var received: LSN?
     package var replayed: LSN
-    /// `streaming`, `in archive recovery`, or nil when neither.
+    /// `streaming`, `in archive recovery`, or nil if neither applies.
     package var replicationState: String?
     package var isStreaming: Bool { replicationState == "streaming" }
-    /// Where the running server streams from, `host:port`; nil when it doesn't stream.
+    /// The server that the replica streams from, or nil if it is not streaming.
     package var upstream: Endpoint?
     package var isReplayPaused: Bool
     package var replayedTimestamp: WallTime?
-    /// The newest position of the upstream the receiver heard of.
+    /// The latest upstream LSN that was reported to the WAL receiver.
     package var latestUpstreamEnd: LSN?
     /// The end of the WAL in `pg_wal`, if that is beyond `replayed`. After a restart PostgreSQL reports no received LSN
     /// until it has replayed this WAL, although it has already confirmed it to the primary.
@@ -168,10 +169,10 @@ package struct StandbyProgress: Sendable, Hashable, Codable {
     package var position: LSN { max(received ?? .zero, replayed, endOfLocalWAL ?? .zero) }
 }
 
-/// How PostgreSQL is stopped.
+/// The PostgreSQL shutdown mode.
 package enum StopMode: String, Sendable, Hashable, Codable {
     case smart
     case fast
-    /// Without a checkpoint: crash recovery follows.
+    /// Shut down without a checkpoint. The next start performs crash recovery.
     case immediate
 }

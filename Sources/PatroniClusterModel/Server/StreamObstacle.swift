@@ -1,10 +1,11 @@
-// Why a standby gets no WAL from its upstream.
+// The reasons why a replica receives no WAL from its upstream.
 
-/// In the words of the upstream, or of libpq when that could not be reached.
+/// A replication error, with the message from the upstream or, if that is unreachable, from libpq.
 package enum StreamObstacle: Sendable, Hashable, Codable, CustomStringConvertible {
-    /// The obstacle may pass, or an operator can remove it: a wrong password, a missing slot, no server there.
+    /// The error is temporary or can be fixed by an operator, such as a wrong password, a missing slot or an
+    /// unreachable server.
     case refused(String)
-    /// The upstream has removed the WAL that this standby needs next.
+    /// The upstream has removed the WAL that this replica needs next.
     case logRemoved(String)
 
     private enum CodingKeys: String, CodingKey { case refused, logRemoved }

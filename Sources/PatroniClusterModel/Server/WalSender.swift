@@ -1,11 +1,11 @@
-// The standbys that stream from this member's PostgreSQL.
+// The replicas that stream from this member's PostgreSQL.
 
 /// One connected WAL receiver, as `pg_stat_replication` shows it (API-077).
 package struct WalSender: Sendable, Hashable {
     package var pid: Int32
     package var user: String?
     package var applicationName: String
-    /// Nil on a Unix socket.
+    /// The client's address, or nil for a Unix socket.
     package var clientAddress: String?
     package var state: String?
     package var syncState: String?

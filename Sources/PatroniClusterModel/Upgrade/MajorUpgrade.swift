@@ -1,43 +1,46 @@
-// The plan of a major upgrade, as the store keeps it (`upgrade`): how far it is, and what each member has to do.
+// The `upgrade` key: the plan and progress of a major upgrade, and each member's task in it.
 
 import PatroniSupport
 
-/// Any primary can begin the plan anew until the new database is opened, as the old data are whole until then. Every change is
-/// written on condition of the last one, so of two members that both think they lead only one gets on.
+/// Any primary can restart the upgrade until the new database is opened, because the old data stays intact until then.
+/// Every write is conditional on the previous value, so only one of two members that both act as the leader can
+/// proceed.
 ///
-/// The key stays when all is done: a member that was away finds out from it why its database is not the cluster's any more.
+/// The key remains after the upgrade, so that a member that was absent can find out why its database no longer belongs
+/// to the cluster.
 package struct MajorUpgrade: Sendable, Hashable, Codable {
     package enum Step: String, Sendable, Hashable, Codable, CaseIterable {
         /// The leader rehearses the upgrade and creates the empty new cluster. Clients are not affected.
         case prepare
-        /// The primary stops. Standbys receive all it has written.
+        /// The primary shuts down, and the replicas receive all of its WAL.
         case stop
-        /// pg_upgrade fills the new database.
+        /// pg_upgrade populates the new database.
         case convert
-        /// The new database is the cluster's. The old one must not be started any more.
+        /// The new database now belongs to the cluster. The old one must never be started again.
         case open
-        /// Clients write again, and the planner gets its statistics. Standbys copy the new primary.
+        /// Clients can write again, planner statistics are collected, and replicas clone the new primary.
         case analyze
         case done
-        /// Nothing has changed; ``MajorUpgrade/problem`` says why.
+        /// The cluster is unchanged, and ``MajorUpgrade/problem`` has the reason.
         case failed
-        /// An operator has called it off.
+        /// An operator cancelled the upgrade.
         case cancelled
     }
 
     /// The new major version.
     package var version: Int
-    /// Where an operator says that its programs are; nil: each member finds them.
+    /// The directory of the new binaries as specified by an operator, or nil if each member locates them itself.
     package var programs: String?
     package var step = Step.prepare
-    /// The member that does it.
+    /// The member that performs the upgrade.
     package var leader: MemberName?
-    /// How often it has been begun.
+    /// The number of times that the upgrade has been started.
     package var attempts = 0
-    /// Both are known once the new database is open.
+    /// The system identifier of the old database. Both identifiers are set when the new database is opened.
     package var oldIdentifier: SystemIdentifier?
     package var newIdentifier: SystemIdentifier?
-    /// The last timeline of the old cluster. Nil if an earlier release has upgraded it: the new one then begins on timeline 1.
+    /// The last timeline of the old cluster. It is nil if an earlier release performed the upgrade, in which case the
+    /// new cluster starts on timeline 1.
     package var oldTimeline: Timeline?
     /// Why the upgrade has failed, or why the step ``Step/open`` is not making progress.
     package var problem: String?
@@ -48,20 +51,20 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         case version, programs, step, leader, attempts, oldIdentifier, newIdentifier, oldTimeline, problem, advice
     }
 
-    /// Agents publish this in their member keys. Those of version 1 published nothing: they convert without a rehearsal, and
-    /// delete their old data at once.
+    /// The protocol version that agents publish in their member keys. Version 1 agents publish none, convert without a
+    /// rehearsal, and delete their old data immediately.
     package static let protocolVersion = 2
 
-    /// After so many interruptions something is wrong that another attempt won't change.
+    /// The upgrade fails after this many interruptions, because another attempt is unlikely to succeed.
     package static let maximumAttempts = 5
 
     package init(_ question: UpgradeQuestion) { (version, programs) = (question.version, question.programs) }
 
     package var question: UpgradeQuestion { UpgradeQuestion(version: version, programs: programs) }
 
-    // MARK: the steps
+    // MARK: Progress
 
-    /// Members have to do something for it.
+    /// Whether members still have work to do for the upgrade.
     package var isUnderway: Bool {
         switch step {
         case .prepare, .stop, .convert, .open, .analyze: true
@@ -69,16 +72,16 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         }
     }
 
-    /// The cluster still has its old database, and a primary has to go on.
+    /// Whether the upgrade is in progress and a primary still has to convert the old database.
     package var isWanted: Bool { isUnderway && !isOpen }
 
-    /// The new database counts. There is no way back.
+    /// Whether the new database has replaced the old one, which is irreversible.
     package var isOpen: Bool { [.open, .analyze, .done].contains(step) }
 
-    /// Clients can't write.
+    /// Whether clients are unable to write in this step.
     package var isAway: Bool { [.stop, .convert, .open].contains(step) }
 
-    /// For operators, behind "upgrade to PostgreSQL 17: ".
+    /// The status for operators, shown after a prefix such as "upgrade to PostgreSQL 17: ".
     package var text: String {
         let who = leader?.text ?? "the primary"
         return switch step {
@@ -95,9 +98,9 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         }
     }
 
-    // MARK: changes
+    // MARK: Transitions
 
-    /// This member begins, or begins anew after an interruption.
+    /// Returns the plan after this member starts the upgrade or restarts it after an interruption.
     package func begun(by me: MemberName) -> MajorUpgrade {
         var next = self
         (next.step, next.leader, next.attempts) = (.prepare, me, attempts + 1)
@@ -114,7 +117,7 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
         return next
     }
 
-    /// The step stays, because there is no way back from it.
+    /// Returns the plan with a problem recorded but the same step, because that step cannot be rolled back.
     package func stalled(_ why: String) -> MajorUpgrade {
         var next = self
         next.problem = why
@@ -134,19 +137,20 @@ package struct MajorUpgrade: Sendable, Hashable, Codable {
     }
 }
 
-/// What a member has to do for the plan.
+/// A member's task in the upgrade.
 extension MajorUpgrade {
     package enum Task: String, Sendable, Hashable, CaseIterable {
         case nothing
-        /// Begin, or begin anew: this member leads with the old database.
+        /// This member is the leader and has the old database, so it starts or restarts the conversion.
         case convert
-        /// The data here are those of before the upgrade: they must never be led with, and are copied anew.
+        /// This member's data predates the upgrade. It must never be promoted, and has to be reinitialized.
         case copyAnew
-        /// Collect statistics, and close the plan.
+        /// Collect statistics and mark the upgrade as done.
         case analyze
     }
 
-    /// `own`: the identifier of this member's database. `leads`: it is a primary and holds the leader key.
+    /// Returns a member's task. `own` is the system identifier of its database, and `isLeader` is true if it is a
+    /// primary with the leader lock.
     package func task(own: SystemIdentifier?, leads: Bool) -> Task {
         if isOpen, let own, own == oldIdentifier { return .copyAnew }
         guard leads else { return .nothing }
@@ -154,22 +158,22 @@ extension MajorUpgrade {
         return step == .open || step == .analyze ? own == newIdentifier ? .analyze : .nothing : .nothing
     }
 
-    /// What becomes of a converted database that was not opened before the agent ended.
+    /// What to do with a converted database that was not opened before the agent exited.
     package enum Leftover: Sendable, Hashable {
-        /// The store says that it is the cluster's.
+        /// Open it, because the DCS shows that it belongs to the cluster.
         case open
-        /// The old database counts.
+        /// Remove it, because the old database is still the cluster's.
         case remove
     }
 
-    /// `converted`: the identifier of the database that waits beside the old one.
+    /// Decides what to do with the database `converted` that exists next to the old one.
     package static func fate(of converted: SystemIdentifier, by plan: MajorUpgrade?) -> Leftover {
         plan?.isOpen == true && plan?.newIdentifier == converted ? .open : .remove
     }
 }
 
 extension MajorUpgrade {
-    /// Nil when the text is no plan.
+    /// Returns nil if the text is not a valid plan.
     package init?(stored text: String) {
         guard let json = try? JSON.parse(text), let version = json["version"]?.int, (1...999).contains(version),
             let step = json["step"]?.string.flatMap(Step.init)
@@ -202,7 +206,7 @@ extension MajorUpgrade {
 }
 
 extension Cluster {
-    /// Why the agents of this cluster cannot upgrade it safely; nil if they can.
+    /// Why the agents of this cluster cannot upgrade it safely, or nil if they can.
     package var outdatedAgentsObstacle: String? {
         let names = members.filter { ($0.upgradeProtocol ?? 1) < MajorUpgrade.protocolVersion }.map(\.name.text)
         if names.isEmpty { return nil }
@@ -210,8 +214,8 @@ extension Cluster {
             "the agent on \(names.listed("and")) is too old for a safe upgrade. Install this release there and restart it"
     }
 
-    /// The identity of the cluster's database. Between the decision for the new database and its entry in `initialize` the
-    /// former counts.
+    /// The system identifier of the cluster's database. Once an upgrade has opened the new database, its identifier
+    /// applies even before `initialize` is updated.
     package var identifier: SystemIdentifier? {
         if let upgrade, upgrade.isOpen, upgrade.oldIdentifier == initialize.identifier { return upgrade.newIdentifier }
         return initialize.identifier
@@ -219,13 +223,13 @@ extension Cluster {
 }
 
 extension TimelineHistory.Row {
-    /// Stored in history files and in the DCS, so it must never change.
+    /// This text is stored in history files and in the DCS, so it must never change.
     private static let upgradeReason = "major upgrade to PostgreSQL "
 
     package init(endOf timeline: Timeline, at switchpoint: LSN, byUpgradeTo version: Int) {
         self.init(timeline: timeline, switchpoint: switchpoint, reason: Self.upgradeReason + String(version))
     }
 
-    /// The timeline ended with a clean shutdown of its primary, so no commit was lost there.
+    /// Whether the timeline ended with a major upgrade. Its primary was shut down cleanly, so no commit was lost.
     package var isUpgrade: Bool { reason.hasPrefix(Self.upgradeReason) }
 }

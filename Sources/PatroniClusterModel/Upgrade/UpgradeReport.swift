@@ -1,14 +1,14 @@
-// What a member finds out before its cluster goes to a new major version of PostgreSQL, and how members tell it each other.
+// The request and report that members exchange to check whether a major upgrade is possible.
 
 import PatroniSupport
 
-/// One thing that was looked at before an upgrade.
+/// The result of one pre-upgrade check.
 package struct UpgradeFinding: Sendable, Hashable {
     package enum Weight: String, Sendable, Hashable, CaseIterable {
         case fine = "ok"
-        /// The upgrade can begin, and the operator ought to know.
+        /// The upgrade can proceed, but the operator should be informed.
         case notice
-        /// The upgrade would fail, or would damage something.
+        /// The upgrade would fail or cause damage.
         case obstacle
     }
 
@@ -21,11 +21,11 @@ package struct UpgradeFinding: Sendable, Hashable {
     }
 }
 
-/// What a member is asked before an upgrade (`POST /upgrade`).
+/// A request to check a member before an upgrade (`POST /upgrade`).
 package struct UpgradeQuestion: Sendable, Hashable {
     /// The new major version.
     package var version: Int
-    /// Where the new programs are on all members; nil: each member finds them.
+    /// The directory of the new binaries on all members, or nil if each member locates them itself.
     package var programs: String?
 
     /// A rehearsal restores the schema twice, which takes long if it is large.
@@ -36,7 +36,7 @@ package struct UpgradeQuestion: Sendable, Hashable {
         self.programs = programs
     }
 
-    /// Nil when the body makes no sense.
+    /// Returns nil if the body is invalid.
     package init?(body: JSONObject) {
         guard let number = body["version"]?.int, (1...999).contains(number) else { return nil }
         version = Int(number)
@@ -47,19 +47,19 @@ package struct UpgradeQuestion: Sendable, Hashable {
     package var json: JSONObject { ["version": .int(Int64(version)), "bin_dir": .init(programs)] }
 }
 
-/// A member's answer.
+/// The results of a member's pre-upgrade checks.
 package struct UpgradeReport: Sendable, Hashable {
     package var findings: [UpgradeFinding]
-    /// The major version that the member has now.
+    /// The member's current major version.
     package var oldVersion: Int?
-    /// The folder of the new programs on this member.
+    /// The directory of the new binaries on this member.
     package var programs: String?
-    /// How long writes will be away, roughly; only a primary can tell.
+    /// The estimated write downtime. Only a primary reports it.
     package var pause: Duration?
 
-    /// Who streams from this member, by `application_name`.
+    /// The `application_name` of each client that streams from this member.
     package var receivers: [String] = []
-    /// Whether a replica can keep the old cluster while it copies the new one; nil on the primary.
+    /// Whether a replica has room to keep the old cluster while it clones the new one. It is nil on the primary.
     package var hasSpaceForBothClusters: Bool?
 
     package init(_ findings: [UpgradeFinding] = []) { self.findings = findings }
@@ -74,7 +74,7 @@ package struct UpgradeReport: Sendable, Hashable {
     package init?(json: JSON) {
         guard let list = json["findings"]?.array else { return nil }
         findings = list.compactMap { entry in
-            // A finding that this program can't weigh counts as an obstacle.
+            // A finding with an unknown severity is treated as an obstacle.
             entry["text"]?.string.map { text in
                 UpgradeFinding(entry["weight"]?.string.flatMap(UpgradeFinding.Weight.init) ?? .obstacle, text)
             }
@@ -97,7 +97,7 @@ package struct UpgradeReport: Sendable, Hashable {
     }
 }
 
-/// What the leader knows once pg_upgrade has succeeded.
+/// The result of a successful pg_upgrade run.
 package struct ConversionResult: Sendable, Hashable {
     package var identifier: SystemIdentifier
     /// The last timeline of the old cluster.

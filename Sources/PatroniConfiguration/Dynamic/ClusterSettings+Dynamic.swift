@@ -1,17 +1,17 @@
-// The dynamic configuration, checked and corrected (CFG-203 to CFG-233).
+// Validates and corrects the dynamic configuration (CFG-203 to CFG-233).
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The settings in the store's `config` key, with warnings about corrected values.
+/// The settings in the `config` key of the DCS, with warnings about corrected values.
 package struct DynamicSettings: Sendable, Hashable {
     package var settings: ClusterSettings
-    /// For the agent's log: values that were corrected or ignored.
+    /// Log messages about values that were corrected or ignored.
     package var warnings: [String]
 
-    /// A single bad value never makes this fail: a value of a wrong type is ignored with a warning, one below its
-    /// minimum is raised. The store's content stays as it is (CFG-524). Throws when the whole object has to be refused
-    /// and the one in force kept (CFG-019, CFG-020).
+    /// Parses the dynamic configuration. In general, a value of the wrong type is ignored with a warning, and a value
+    /// below its minimum is raised. The DCS is not modified (CFG-524). Throws if the whole configuration must be
+    /// rejected and the current one kept (CFG-019, CFG-020).
     package init(_ values: JSONObject) throws(ConfigurationError) {
         warnings = []
         settings = ClusterSettings()
@@ -40,7 +40,7 @@ package struct DynamicSettings: Sendable, Hashable {
     }
 
     private mutating func readTimings(_ reader: TreeReader) {
-        // 68 years: the limit only prevents overflow.
+        // The limit, 68 years, exists only to prevent overflow.
         let limit = Int(Int32.max)
         var loopWait = min(limit, raised(reader, "loop_wait", to: 1))
         var retryTimeout = min(limit, raised(reader, "retry_timeout", to: 3))
@@ -80,7 +80,7 @@ package struct DynamicSettings: Sendable, Hashable {
         settings.maximumLagOnSyncNode = most > 0 ? ByteCount(Int64(most)) : nil
     }
 
-    /// The value under the present name, or else under the old one (CFG-211).
+    /// Returns the value under its current name, or otherwise under its legacy name (CFG-211).
     private func renamed(_ reader: TreeReader, _ values: JSONObject, _ path: String) -> Int? {
         if values.value(path) == nil, let old = Schema.renamedDynamic[path], let value = values.value(old) {
             return SettingNumber.whole(value, unit: "s").map { Int(clamping: $0) }

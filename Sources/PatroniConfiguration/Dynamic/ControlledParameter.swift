@@ -1,10 +1,10 @@
-// PostgreSQL's parameters that must be equal on all members and are therefore only taken from the store (CFG-234 to
+// The PostgreSQL parameters that must be equal on all members and are therefore taken only from the DCS (CFG-234 to
 // CFG-248).
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// One such parameter.
+/// A PostgreSQL parameter that the agent controls, with its default and its allowed values.
 package struct ControlledParameter: Sendable {
     enum Rule: Sendable {
         /// Only the agent sets it.
@@ -16,7 +16,7 @@ package struct ControlledParameter: Sendable {
     }
 
     package let name: String
-    /// Nil: the parameter is not set by default.
+    /// The default, or nil if the parameter is not set by default.
     package let fallback: JSON?
     let rule: Rule
 
@@ -46,7 +46,7 @@ package struct ControlledParameter: Sendable {
         return all.first { $0.name == lowered }
     }
 
-    /// The default that a warning names after a value was refused.
+    /// The default that is shown in the warning about a rejected value.
     private var shownFallback: String {
         switch name {
         case "wal_keep_segments": "8"
@@ -56,7 +56,7 @@ package struct ControlledParameter: Sendable {
         }
     }
 
-    /// The value to use; nil when `value` is not allowed.
+    /// Returns the value to use, or nil if `value` is not allowed.
     private func accepted(_ value: JSON) -> JSON? {
         switch rule {
         case .never: return nil
@@ -75,7 +75,7 @@ package struct ControlledParameter: Sendable {
         }
     }
 
-    /// The controlled parameters with defaults filled in, and a line for each value that was refused (CFG-022).
+    /// Returns the controlled parameters with defaults filled in, and a warning for each rejected value (CFG-022).
     package static func read(_ parameters: JSONObject) -> (values: JSONObject, warnings: [String]) {
         var values = JSONObject(all.compactMap { parameter in parameter.fallback.map { (parameter.name, $0) } })
         var warnings: [String] = []

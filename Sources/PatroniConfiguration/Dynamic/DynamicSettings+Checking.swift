@@ -1,22 +1,22 @@
-// Checks a new dynamic configuration before it is written, because afterwards every member uses it.
+// Validates a new dynamic configuration before it is written, because every member applies it afterwards.
 
 import PatroniHA
 import PatroniSupport
 
 extension DynamicSettings {
-    /// Why `values` may not replace `old`; empty when they may. Problems that `old` has too don't count: otherwise they could
-    /// not be corrected one by one.
+    /// Returns the errors that prevent `values` from replacing `old`. Errors that `old` also has are ignored, because
+    /// otherwise they could not be corrected one at a time.
     package static func problems(_ values: JSONObject, replacing old: JSONObject) -> [String] {
         news(problems, values, old)
     }
 
-    /// Warnings about `values`: corrected values and unknown names.
+    /// Returns new warnings about `values`, such as corrected values and unknown names.
     package static func doubts(_ values: JSONObject, replacing old: JSONObject) -> [String] {
         news(doubts, values, old)
     }
 
-    /// Complaints of `patroni --validate-config` about `bootstrap.dcs` come last, and only for settings without another
-    /// warning.
+    /// Returns all warnings about `values`. Those that `patroni --validate-config` reports for `bootstrap.dcs` come
+    /// last, and only for settings without another warning.
     private static func doubts(_ values: JSONObject) -> [String] {
         let found =
             ((try? DynamicSettings(values))?.warnings ?? []) + IgnoredSettings.shared(values) + slots(values)
@@ -28,7 +28,8 @@ extension DynamicSettings {
             }.map(\.description)
     }
 
-    /// For these no member makes a slot, and only its log says so.
+    /// Warns about slot definitions for which no slot would be created. Otherwise only the members' logs would show
+    /// this.
     private static func slots(_ values: JSONObject) -> [String] {
         (values["slots"]?.object ?? [:]).pairs.compactMap { name, value in
             if PermanentSlots.kind(value) != nil { return nil }
@@ -41,7 +42,7 @@ extension DynamicSettings {
         }
     }
 
-    /// PostgreSQL tells capital letters of units apart, and refuses such a value.
+    /// Warns about units in the wrong case. PostgreSQL units are case-sensitive, so it rejects such values.
     private static func units(_ values: JSONObject) -> [String] {
         (values.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, value in
             guard let text = value.string, let digit = text.lastIndex(where: \.isWholeNumber),
@@ -56,8 +57,8 @@ extension DynamicSettings {
         }
     }
 
-    /// Why every member would refuse `values` as a whole and keep the settings in force; nil when none would, or when `old` is
-    /// refused already.
+    /// Returns the reason why every member would reject `values` entirely and keep its current settings. Returns nil if
+    /// `values` is accepted or if `old` is already rejected.
     package static func refusal(_ values: JSONObject, replacing old: JSONObject) -> String? {
         news(refusal, values, old).first
     }
@@ -79,7 +80,7 @@ extension DynamicSettings {
         return (found.isEmpty ? refusal(values) : found) + parameters(values)
     }
 
-    /// Parameters that postgresql.conf can't express.
+    /// Reports parameters that cannot be written to postgresql.conf.
     private static func parameters(_ values: JSONObject) -> [String] {
         (values.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, value in
             let path = "postgresql.parameters.\(name)"

@@ -1,4 +1,5 @@
-// The settings in force: built-in defaults < dynamic < file < environment (CFG-013).
+// The effective settings. In increasing precedence, they come from built-in defaults, the dynamic configuration, the
+// file and the environment (CFG-013).
 
 import PatroniClusterModel
 import PatroniSupport
@@ -7,11 +8,11 @@ import PatroniSupport
 package struct EffectiveConfiguration: Sendable, Equatable {
     package var agent: AgentConfiguration
     package var cluster: ClusterSettings
-    /// For the agent's log, in order.
+    /// The warnings to log, in order.
     package var warnings: [String]
 
-    /// Throws when the dynamic configuration has to be refused as a whole, or the local one is wrong; the caller keeps
-    /// the settings in force then.
+    /// Throws if the dynamic configuration must be rejected entirely or the local one is invalid. The caller then keeps
+    /// its current settings.
     package init(local: JSONObject, dynamic: JSONObject, at place: ProcessPlace? = nil) throws(ConfigurationError) {
         let shared = try DynamicSettings(dynamic)
         cluster = shared.settings
@@ -20,7 +21,8 @@ package struct EffectiveConfiguration: Sendable, Equatable {
         readLocalRewindSettings(LegacyForms.rewritten(local))
     }
 
-    /// These settings belong to `postgresql`, where the local file overrules the store (CFG-016).
+    /// These settings are in the `postgresql` section, where the local file overrides the dynamic configuration
+    /// (CFG-016).
     private mutating func readLocalRewindSettings(_ local: JSONObject) {
         func flag(_ key: String) -> Bool? { local.value("postgresql.\(key)").flatMap(Tags.truth) }
         cluster.usePgRewind = flag("use_pg_rewind") ?? cluster.usePgRewind
@@ -32,7 +34,7 @@ package struct EffectiveConfiguration: Sendable, Equatable {
 }
 
 extension ClusterSettings {
-    /// The settings without warnings; defaults where the whole object has to be refused.
+    /// Parses the settings and discards warnings. Uses the defaults if the whole configuration is rejected.
     package init(dynamic: JSONObject) {
         self = (try? DynamicSettings(dynamic))?.settings ?? ClusterSettings()
     }

@@ -1,12 +1,12 @@
-// The local `postgresql` section laid over the dynamic one (CFG-016 to CFG-023).
+// Merges the local `postgresql` section over the dynamic one (CFG-016 to CFG-023).
 
 import PatroniClusterModel
 import PatroniSupport
 import SystemPackage
 
 extension PostgresSettings {
-    /// `local` and `dynamic` are whole trees. Local values have been checked; a dynamic value of a wrong type is
-    /// ignored, see ``dynamicProblems(_:)``.
+    /// `local` and `dynamic` are complete configuration trees. Local values are already validated. A dynamic value of
+    /// the wrong type is ignored.
     init(local: JSONObject, dynamic: JSONObject, at place: ProcessPlace?) throws(ConfigurationError) {
         let localSection = local["postgresql"]?.object ?? JSONObject()
         let dynamicSection = Self.usable(dynamic)
@@ -16,7 +16,7 @@ extension PostgresSettings {
         guard let listen = reader.address("postgresql.listen"), let data = reader.text("postgresql.data_dir") else {
             throw ConfigurationError("postgresql.listen and postgresql.data_dir are required")
         }
-        // All other code can append to these paths, compare them and derive the names of siblings from them.
+        // Normalizes the paths, so that other code can append to them, compare them and derive sibling names from them.
         func normalized(_ path: String) -> FilePath { place?.absolute(path) ?? FilePath(path).normalized }
         self.init(
             listenAddresses: listen.host.isEmpty ? "*" : listen.host, port: listen.port,
@@ -80,7 +80,7 @@ extension PostgresSettings {
         controlledParameters = ControlledParameter.read(dynamic["parameters"]?.object ?? JSONObject()).values
     }
 
-    /// The dynamic section without settings that only the local file may have, and without values of a wrong type.
+    /// Returns the dynamic section without local-only settings and without values of the wrong type.
     private static func usable(_ dynamic: JSONObject) -> JSONObject {
         guard let section = dynamic["postgresql"]?.object else { return JSONObject() }
         var result = JSONObject()
@@ -92,8 +92,8 @@ extension PostgresSettings {
         return result
     }
 
-    /// The host that clients on this machine use when no address is configured: `localhost` for a wildcard, a local
-    /// host in the list, or the first one (CFG-087).
+    /// Returns the address that local clients use if none is configured: `localhost` for a wildcard, otherwise a
+    /// loopback host in the list, otherwise the first host (CFG-087).
     private static func reachable(_ listen: Endpoint) -> Endpoint {
         let hosts = listen.host.split(separator: ",").map { $0.trimmed }
         let wildcards: Set<String> = ["", "*", "0.0.0.0", "::"]
@@ -106,7 +106,7 @@ extension PostgresSettings {
 }
 
 extension PostgresUser {
-    /// Nil when the user has no section.
+    /// Fails if the configuration has no section for this user.
     init?(_ reader: TreeReader, _ user: String) {
         let section = "postgresql.authentication.\(user)"
         guard reader.tree.value(section)?.object != nil else { return nil }
@@ -114,8 +114,8 @@ extension PostgresUser {
         username = reader.text("\(section).username") ?? ""
         password = reader.text("\(section).password")
         for option in Schema.connectionOptions { options[option] = reader.text("\(section).\(option)") }
-        // All members' servers have the same service name, whichever client connects: the standby, pg_basebackup or
-        // pg_rewind (CFG-120).
+        // All members use the same Kerberos service name, whether the client is a replica, pg_basebackup or pg_rewind
+        // (CFG-120).
         options["krbsrvname"] = reader.nonEmpty("postgresql.krbsrvname")
     }
 }

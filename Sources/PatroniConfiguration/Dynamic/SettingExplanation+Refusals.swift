@@ -1,18 +1,19 @@
-// `config explain`: which of the written values are refused or corrected, and why.
+// Determines, for `config explain`, which configured values are rejected or corrected, and why.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension SettingExplanation {
-    /// What is wrong with the values of one of Patroni's settings; a sentence each.
+    /// The problems with the values of one Patroni setting, each as a sentence.
     struct Faults {
-        /// A faulty file is refused as a whole, so the member keeps what it read before.
+        /// Set if the local file is invalid. The whole file is rejected, and the member keeps its previous
+        /// configuration.
         private(set) var ofFile: String?
-        /// The cluster's value is passed over, and the default counts.
+        /// Set if the dynamic value is ignored and the default applies.
         private(set) var ofCluster: String?
-        /// All of the store's settings are refused, and the former ones stay in force.
+        /// Set if the whole dynamic configuration is rejected and the previous one stays in effect.
         private(set) var ofStore: String?
-        /// The number that counts instead of the written one, with the reasons.
+        /// The value that applies instead of the configured one. `corrections` has the reasons.
         private(set) var corrected: JSON?
         private(set) var corrections: [String] = []
 
@@ -52,22 +53,22 @@ extension SettingExplanation {
         }
     }
 
-    /// What becomes of a parameter's value on its way to PostgreSQL.
+    /// Whether a configured parameter value reaches PostgreSQL.
     enum Fate: Equatable {
         case taken
-        /// The agent passes it over, or writes another one; the sentence tells why.
+        /// The agent ignores the value or writes a different one, for the given reason.
         case refused(String)
 
         var reason: String? { if case .refused(let why) = self { why } else { nil } }
 
-        /// For a parameter that all members must have alike: the cluster's value.
+        /// Evaluates the dynamic value of a parameter that must be equal on all members.
         init(controlled parameter: String, _ value: JSON?) {
             let complaint = value.flatMap { ControlledParameter.read([parameter: $0]).warnings.first }
             self = complaint.map { Fate.refused("The cluster's value is refused: \($0).") } ?? .taken
         }
 
-        /// For another one, of which the agent's postgresql.conf has `written`. Entries of other files may stand in for it, so
-        /// that nothing is claimed where there are any.
+        /// Evaluates any other parameter. `written` is its value in the agent's postgresql.conf. If other files also
+        /// set it (`hasOthers`), they might replace that entry, so a missing entry is not reported.
         init(_ value: JSON?, written: String?, hasOthers: Bool) {
             self = .taken
             guard let value, value.isScalar else { return }
@@ -90,7 +91,7 @@ extension SettingExplanation {
         }
     }
 
-    /// For a parameter that PostgreSQL doesn't have; nil: it may have it, or no place sets it.
+    /// Explains a parameter that is unknown to PostgreSQL. Fails if it might be known or if no source sets it.
     init?(unknown parameter: String, _ sources: SettingSources) {
         let (own, shared) = (Self.written(parameter, in: sources.file), Self.written(parameter, in: sources.dynamic))
         guard sources.running?.isKnown == false, own != nil || shared != nil else { return nil }

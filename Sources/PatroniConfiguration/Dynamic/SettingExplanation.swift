@@ -1,20 +1,22 @@
-// Where a setting's value comes from, and which other places set it. Pure: the agent passes in all sources.
+// Explains where the value of a setting comes from and which other sources set it. Performs no I/O: the agent passes in
+// all sources.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// All places that may set a value, at one member.
+/// All sources that can set a value on one member.
 package struct SettingSources: Sendable {
-    /// The `config` key of the store, as the member has taken it over.
+    /// The dynamic configuration that the member has applied.
     package var dynamic: JSONObject
-    /// The member's own file, without environment variables.
+    /// The local configuration file, without environment variables.
     package var file: JSONObject
     package var environment: JSONObject
-    /// What the store holds now: other settings than `dynamic` when the member refuses them as a whole.
+    /// The current contents of the DCS. They differ from `dynamic` if the member has rejected them.
     package var stored: JSONObject?
-    /// The member's file and variables as it has taken them over; the file may have changed since.
+    /// The local configuration that the member has applied, including environment variables. The file might have
+    /// changed since.
     package var inUse: JSONObject?
-    /// PostgreSQL's own answer, when it runs and knows the name.
+    /// The parameter as PostgreSQL reports it, if PostgreSQL is running and recognizes the name.
     package var running: ParameterReading?
 
     package init(dynamic: JSONObject, file: JSONObject, environment: JSONObject, running: ParameterReading? = nil) {
@@ -26,11 +28,11 @@ package struct SettingSources: Sendable {
 }
 
 package struct SettingExplanation: Sendable, Hashable {
-    /// One place that sets the value.
+    /// One source that sets the value.
     package struct Layer: Sendable, Hashable {
         package enum Weight: String, Sendable, Hashable {
             case counts, shadowed
-            /// A value in this place never has an effect.
+            /// A value from this source never takes effect.
             case ignored
         }
 
@@ -40,15 +42,15 @@ package struct SettingExplanation: Sendable, Hashable {
     }
 
     package var name: String
-    /// The value in force; nil: nothing is set.
+    /// The effective value, or nil if none is set.
     package var value: String?
-    /// From the strongest to the weakest.
+    /// The sources in descending order of precedence.
     package var layers: [Layer]
-    /// What a change needs (a reload, a restart), as a sentence.
+    /// A sentence that states what a change requires, such as a reload or a restart.
     package var change: String
     package var notes: [String] = []
 
-    /// The name of the PostgreSQL parameter; nil: `name` is one of Patroni's settings.
+    /// Returns the name of the PostgreSQL parameter, or nil if `name` is a Patroni setting.
     package static func parameter(_ name: String) -> String? {
         let prefix = "postgresql.parameters."
         if name.hasPrefix(prefix) { return String(name.dropFirst(prefix.count)) }
@@ -57,7 +59,7 @@ package struct SettingExplanation: Sendable, Hashable {
 
     static func setting(_ name: String) -> Setting? { Schema.dynamicByPath[name] ?? Schema.localByPath[name] }
 
-    /// Nil: the name is unknown.
+    /// Fails if the name is unknown.
     package init?(_ name: String, _ sources: SettingSources) {
         if let setting = Self.setting(name) {
             self.init(setting, sources)
@@ -103,7 +105,7 @@ package struct SettingExplanation: Sendable, Hashable {
     }
 }
 
-// MARK: Patroni's settings
+// MARK: Patroni settings
 
 extension SettingExplanation {
     private static let variable = "a variable of the agent"
@@ -118,7 +120,7 @@ extension SettingExplanation {
         let name = setting.path
         let isShared = setting.place != .local
         let isLocal = Schema.localByPath[name] != nil
-        // The store may describe PostgreSQL for all members.
+        // The dynamic configuration can contain PostgreSQL settings for all members.
         let mayBeShared =
             isShared || setting.keys[0] == "postgresql" && !Schema.localOnlyPostgres.contains(setting.keys[1])
         let faults = Faults(setting, sources)
@@ -142,7 +144,7 @@ extension SettingExplanation {
         if mayBeShared { notes += [faults.ofStore, faults.ofCluster].compactMap(\.self) + faults.corrections }
     }
 
-    /// The first place that may set the value wins.
+    /// Ranks the sources. The first one that is allowed to set the value wins.
     private static func weighed(_ said: [(String, String?, Bool)]) -> [Layer] {
         var isDecided = false
         return said.compactMap { origin, value, mayCount in
@@ -165,14 +167,14 @@ extension SettingExplanation {
         }
     }
 
-    /// Secrets are not shown.
+    /// Formats a value for display and hides secrets.
     static func shown(_ value: JSON, _ name: String) -> String {
         if name.hasSuffix("password") || name.hasSuffix("token") || name.contains("authentication") { return "***" }
         return Redaction.text(value.string ?? value.text())
     }
 }
 
-// MARK: PostgreSQL's parameters
+// MARK: PostgreSQL parameters
 
 extension SettingExplanation {
     private init?(parameter: String, _ sources: SettingSources) {
@@ -184,7 +186,7 @@ extension SettingExplanation {
         let isOnCommandLine = running?.source == "command line"
         func entry(_ name: String) -> String? { running?.entries.last { $0.file.hasSuffix(name) }?.value }
         let system = entry("/postgresql.auto.conf")
-        // Entries from neither the agent's files nor ALTER SYSTEM: these files are the operator's.
+        // Entries that come from neither the agent's files nor ALTER SYSTEM are maintained by the administrator.
         let others = (running?.entries ?? []).filter { other in
             !other.file.hasSuffix("/postgresql.auto.conf") && !other.file.hasSuffix("/postgresql.conf")
         }
@@ -195,7 +197,7 @@ extension SettingExplanation {
         if isControlled {
             fate = isAgents ? .taken : Fate(controlled: parameter, shared)
         } else if running == nil || isOnCommandLine || !isRead {
-            // PostgreSQL can't be asked, or the file has changed since the member read it.
+            // PostgreSQL is unreachable, or the file has changed since the member read it.
             fate = .taken
         } else {
             let hasOthers = others.contains { !$0.file.hasSuffix(".base.conf") }

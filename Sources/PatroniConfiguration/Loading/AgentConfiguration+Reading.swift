@@ -1,4 +1,4 @@
-// Reads the configuration's tree into the types that the agent uses.
+// Converts the configuration tree into the types that the agent uses.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -6,8 +6,8 @@ import PatroniSupport
 import SystemPackage
 
 extension AgentConfiguration {
-    /// Checks the whole `tree`, then reads it; `dynamic` is the store's `config` key, of which the `postgresql` section
-    /// counts here (CFG-013). Does no I/O.
+    /// Validates the whole `tree` and then reads it. `dynamic` is the dynamic configuration, of which only the
+    /// `postgresql` section is used here (CFG-013). Performs no I/O.
     package init(
         local tree: JSONObject, dynamic: JSONObject = [:], at place: ProcessPlace? = nil
     ) throws(ConfigurationError) {
@@ -34,7 +34,7 @@ extension AgentConfiguration {
         notifications = NotificationSettings(reader)
     }
 
-    /// Every problem of the local configuration, required settings first.
+    /// Throws all problems of the local configuration, starting with missing required settings.
     private static func check(_ tree: JSONObject) throws(ConfigurationError) {
         var problems: [String] = []
         for setting in Schema.local where setting.isRequired {
@@ -64,7 +64,7 @@ extension AgentConfiguration {
 
     private static let replicationHelp = "The user that standbys connect as."
 
-    /// Contradictions between a boolean tag and its priority, for the agent's log (CFG-034).
+    /// Warnings about a Boolean tag that contradicts its priority tag (CFG-034).
     package var tagWarnings: [String] {
         [("nofailover", "failover_priority"), ("nosync", "sync_priority")].compactMap { flag, priority in
             guard let value = tags.values[flag],
@@ -78,7 +78,8 @@ extension AgentConfiguration {
 }
 
 extension [Setting] {
-    /// Checks only the type, for values that are corrected later instead of refused (CFG-206).
+    /// The settings without their range limits, for values that are corrected later instead of being rejected
+    /// (CFG-206).
     var withoutRanges: [Setting] {
         map { setting in
             guard case .whole(_, let unit) = setting.kind else { return setting }
@@ -119,8 +120,8 @@ extension RestAPISettings {
 }
 
 extension ControlSettings {
-    /// The agent doesn't check other members' certificates (CFG-083); `patronictl` does as configured. A client
-    /// certificate turns the check on in any case, but without the host's name (CFG-085).
+    /// The agent does not verify other members' certificates (CFG-083), whereas `patronictl` follows its configuration.
+    /// A client certificate always enables verification, but not the host name check (CFG-085).
     init(_ reader: TreeReader, isInsecure: Bool) {
         self.init()
         self.isInsecure = isInsecure
@@ -133,8 +134,8 @@ extension ControlSettings {
 }
 
 extension BootstrapSettings {
-    /// Losing one group loses a part of every distributed table, so commits wait for a standby by default (CFG-025). With
-    /// Citus every member may create its group's cluster.
+    /// Applies the Citus defaults. Losing one group loses part of every distributed table, so synchronous replication
+    /// is enabled by default (CFG-025). With Citus, every member is allowed to bootstrap its group.
     init(ofGroup settings: BootstrapSettings?) {
         self = settings ?? BootstrapSettings()
         if dcs["synchronous_mode"] == nil { dcs["synchronous_mode"] = "quorum" }
@@ -185,7 +186,7 @@ extension LogSettings {
         deduplicatesHeartbeats = reader.flag("log.deduplicate_heartbeat_logs")
     }
 
-    /// A list of field names, or of tables that rename them. Nil: the value has none.
+    /// Parses a list of field names, or of mappings that rename fields. Returns nil if `value` has no fields.
     private static func fields(_ value: JSON?) -> LogFields? {
         let fields = (value?.array ?? []).flatMap { item -> [LogFields.Field] in
             guard let table = item.object else { return [LogFields.Field(item.pythonText)] }
@@ -194,7 +195,7 @@ extension LogSettings {
         return fields.isEmpty ? nil : LogFields(fields)
     }
 
-    /// Level names in any case, old spellings included.
+    /// Normalizes a log level name. Any case and legacy spellings are accepted.
     static func canonical(_ word: String?) -> String? {
         switch word?.uppercased() {
         case "WARN", "WARNING": "WARNING"

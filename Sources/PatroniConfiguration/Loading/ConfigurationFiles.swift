@@ -1,11 +1,11 @@
-// The file operations that reading a configuration needs. They block, but are rare and short.
+// The file operations for reading a configuration. They block, but they are rare and short.
 
 import Glibc
 import PatroniPlatform
 import SystemPackage
 
 package enum ConfigurationFiles {
-    /// The largest file that is read, in bytes.
+    /// The maximum file size in bytes.
     private static let largest = 16 << 20
 
     package static func contents(of path: FilePath) throws(ConfigurationError) -> [UInt8] {
@@ -20,7 +20,7 @@ package enum ConfigurationFiles {
         } catch { throw ConfigurationError(error) }
     }
 
-    /// The paths of the YAML files in a folder, sorted.
+    /// Returns the sorted paths of the YAML files in a directory.
     static func yamlFiles(in folder: FilePath) throws(ConfigurationError) -> [FilePath] {
         do throws(FileError) {
             let names = try FileReading.names(in: folder).filter { $0.hasSuffix(".yml") || $0.hasSuffix(".yaml") }
@@ -38,10 +38,10 @@ extension ConfigurationError {
     }
 }
 
-/// The place that relative paths refer to. PostgreSQL works in its data directory, and tools get theirs as an argument: only
-/// an absolute path means the same to all of them.
+/// The base directories for relative paths. PostgreSQL runs in its data directory and tools receive paths as arguments,
+/// so only an absolute path has the same meaning for all of them.
 package struct ProcessPlace: Sendable, Equatable {
-    /// The folder that `~/` stands for.
+    /// The directory to which `~/` expands.
     package var home: FilePath
     package var workingDirectory: FilePath
 
@@ -77,9 +77,9 @@ extension FilePath {
     }
 }
 
-/// This process's environment.
+/// Reads this process's environment.
 package enum ProcessEnvironment {
-    /// All variables as they were when the process started.
+    /// Returns all environment variables as they were when the process started.
     package static func read() -> [String: String] {
         guard let bytes = try? ConfigurationFiles.contents(of: "/proc/self/environ") else { return [:] }
         var result: [String: String] = [:]
@@ -91,13 +91,13 @@ package enum ProcessEnvironment {
         return result
     }
 
-    /// Variables for other programs, such as the operator's editor and pager: without the agent's own, which may hold
-    /// passwords.
+    /// Returns the environment for child processes such as an editor or a pager. It omits the agent's own variables,
+    /// which might contain passwords.
     package static func readForOthers() -> [String: String] { read().filter { !EnvironmentReader.isOurs($0.key) } }
 
-    /// Returns all variables, and removes the agent's own from the environment that programs inherit: callbacks and other
-    /// scripts must not see passwords (CFG-032). Must run before any other thread starts, because the environment has no
-    /// lock.
+    /// Returns all variables and removes the agent's own from the environment, so that callbacks and other scripts
+    /// cannot see passwords (CFG-032). It must run before any other thread starts, because the environment is not
+    /// thread-safe.
     package static func take() -> [String: String] {
         let variables = read()
         for name in variables.keys where EnvironmentReader.isOurs(name) { unsetenv(name) }

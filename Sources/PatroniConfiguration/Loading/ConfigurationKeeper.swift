@@ -1,38 +1,40 @@
-// What is in force: the local file laid over what the cluster has agreed on.
+// Maintains the effective configuration: the local configuration merged over the dynamic one.
 
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Holds both halves of the configuration and what they make together.
+/// Holds the local and the dynamic configuration and the result of merging them.
 package struct ConfigurationKeeper: Sendable {
-    /// Reading blocks on the disk, so it is not done here.
+    /// The loader, which callers run themselves because it blocks on the disk.
     package let loader: ConfigurationLoader
     package private(set) var tree: JSONObject
-    /// What had to be said about files and variables while they were read.
+    /// The warnings from reading the files and environment variables.
     private var loadingWarnings: [String]
-    /// The cluster's half as last seen in the store, or as remembered from there.
+    /// The dynamic configuration as last read from the DCS or from its copy in the data directory.
     package private(set) var dynamic: JSONObject
-    /// The version under which the store last had an acceptable one.
+    /// The DCS version of the last accepted dynamic configuration.
     private var adoptedVersion: KeyVersion?
-    /// The same as text, made once: every turn asks for it.
+    /// The dynamic configuration as text. It is cached because every HA cycle needs it.
     private var dynamicText: String
     package private(set) var effective: EffectiveConfiguration
     private let place: ProcessPlace
-    /// The copy in the data directory, as last read or written.
+    /// The contents of the copy in the data directory, as last read or written.
     private var remembered: String?
     /// When writing the copy last failed. Nil after a successful write.
     package private(set) var copyFailedAt: Moment?
 
-    /// The cluster's half comes from the copy in the data directory, else from `bootstrap.dcs` (CFG-285, CFG-286).
+    /// The initial dynamic configuration comes from the copy in the data directory, or otherwise from `bootstrap.dcs`
+    /// (CFG-285, CFG-286).
     package init(loader: ConfigurationLoader, loaded: LocalConfiguration, at place: ProcessPlace)
         throws(ConfigurationError)
     {
         try self.init(loader: loader, loaded: loaded, at: place, findCopy: Self.copy(in:))
     }
 
-    /// With another way to find the copy in the data directory. `alone`: what the file says by itself, if that is known.
+    /// Uses `findCopy` to read the copy in the data directory. `alone` is the effective configuration without dynamic
+    /// settings, if it is already known.
     package init(
         loader: ConfigurationLoader, loaded: LocalConfiguration, at place: ProcessPlace,
         alone: EffectiveConfiguration? = nil,
@@ -54,16 +56,17 @@ package struct ConfigurationKeeper: Sendable {
     package var local: AgentConfiguration { effective.agent }
     package var cluster: ClusterSettings { effective.cluster }
 
-    /// Logged at the start and at each reload.
+    /// The warnings to log at startup and on each reload.
     package var warnings: [String] {
         loadingWarnings + Hindrances.inFile(tree) + effective.agent.tagWarnings
             + IgnoredSettings.inFile(tree, dynamic: dynamic) + sharedWarnings
     }
 
-    /// Logged whenever the dynamic configuration has changed.
+    /// The warnings to log whenever the dynamic configuration changes.
     package var sharedWarnings: [String] { effective.warnings + IgnoredSettings.shared(dynamic) }
 
-    /// The warning that the REST API lets every client change things, at the start and when a reload brings it about; else nil.
+    /// A warning if the REST API has no access control. It is logged at startup and when a reload removes the
+    /// protection.
     package var openness: String? {
         let api = local.restAPI
         if !api.isOpenToAll { return nil }
@@ -73,7 +76,8 @@ package struct ConfigurationKeeper: Sendable {
             + " restapi.verify_client"
     }
 
-    /// Takes over what the local file says now; false when nothing changed. A faulty file leaves the old configuration in force.
+    /// Applies a reloaded local configuration. Returns false if nothing changed. If it is invalid, the previous one
+    /// stays in effect.
     package mutating func adopt(_ loaded: LocalConfiguration) throws(ConfigurationError) -> Bool {
         if loaded.values.text() == tree.text() { return false }
         effective = try EffectiveConfiguration(local: loaded.values, dynamic: dynamic, at: place)
@@ -82,7 +86,7 @@ package struct ConfigurationKeeper: Sendable {
         return true
     }
 
-    /// Takes over what the store says now; false when nothing changed.
+    /// Applies the dynamic configuration from the DCS. Returns false if nothing changed.
     package mutating func adopt(_ stored: StoredConfiguration) throws(ConfigurationError) -> Bool {
         if stored.version == adoptedVersion, stored.values == dynamic { return false }
         let isNew = try adopt(stored.values)
@@ -104,8 +108,8 @@ package struct ConfigurationKeeper: Sendable {
         package var text: String
     }
 
-    /// A copy to be kept beside the data: a leader puts it back when the store has lost it (CFG-287, CFG-288). Nil when
-    /// it is there already.
+    /// The copy to write to the data directory, or nil if it is up to date. The leader restores the dynamic
+    /// configuration from it if the DCS has lost it (CFG-287, CFG-288).
     package var copyToRemember: Copy? {
         if dynamicText == remembered { return nil }
         return Copy(path: local.postgres.dataDirectory.appending(Self.fileName), text: dynamicText)
@@ -114,7 +118,7 @@ package struct ConfigurationKeeper: Sendable {
     package mutating func remembered(_ copy: Copy) { (remembered, copyFailedAt) = (copy.text, nil) }
     /// A write that timed out might still complete, so the content of the file is unknown.
     package mutating func recordCopyFailure(at now: Moment) { (remembered, copyFailedAt) = (nil, now) }
-    /// The data directory was made anew.
+    /// Marks the copy as missing after the data directory was re-created.
     package mutating func forgetCopy() { remembered = nil }
 
     private static let fileName = "patroni.dynamic.json"

@@ -1,4 +1,4 @@
-// Reads the local configuration: a file or a folder of files, PATRONI_CONFIGURATION, and the environment.
+// Reads the local configuration from a file or a directory of files, PATRONI_CONFIGURATION, and the environment.
 
 import Glibc
 import PatroniClusterModel
@@ -6,12 +6,12 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The local configuration as written: one tree, not yet checked.
+/// The local configuration as one tree that has not been validated yet.
 package struct LocalConfiguration: Sendable, Equatable {
     package var values: JSONObject
-    /// The file or folder it was read from; nil: a reload has nothing to read (CFG-269).
+    /// The file or directory that it was read from. If nil, there is nothing to reload (CFG-269).
     package var path: FilePath?
-    /// For the agent's log, which is opened later.
+    /// Warnings to log once logging is set up.
     package var warnings: [String]
 
     package init(values: JSONObject, path: FilePath? = nil, warnings: [String] = []) {
@@ -21,7 +21,8 @@ package struct LocalConfiguration: Sendable, Equatable {
     }
 }
 
-/// Reads the local configuration; keeps the environment of the start for every later reload (CFG-032, CFG-527).
+/// Reads the local configuration. The environment is captured at startup and reused for every reload (CFG-032,
+/// CFG-527).
 package struct ConfigurationLoader: Sendable {
     private let path: String?
     private var environment: [String: String]
@@ -31,13 +32,13 @@ package struct ConfigurationLoader: Sendable {
         self.environment = environment
     }
 
-    /// Takes over this process's environment, and removes the agent's own variables from it.
+    /// Creates a loader that captures this process's environment and removes the agent's own variables from it.
     package static func taking(path: String?) -> ConfigurationLoader {
         ConfigurationLoader(path: path, environment: ProcessEnvironment.take())
     }
 
-    /// Reads and merges all sources (CFG-001 to CFG-011). May block on the disk. An empty configuration is an error for
-    /// the agent, but not for patronictl.
+    /// Reads and merges all sources (CFG-001 to CFG-011). It can block on the disk. An empty configuration is an error
+    /// for the agent, but not for patronictl.
     package func load(allowsNothing: Bool = false) throws(ConfigurationError) -> LocalConfiguration {
         var loaded = try loadAsWritten(allowsNothing: allowsNothing)
         loaded.followUpgrade(tells: !allowsNothing)
@@ -63,12 +64,13 @@ package struct ConfigurationLoader: Sendable {
             throw ConfigurationError(
                 "Config is empty. " + (reason ?? "Name a configuration file or set PATRONI_* variables") + ".")
         }
-        // patronictl reads its default path, where there is often no file.
+        // patronictl reads a default path, which often does not exist.
         let missing = allowsNothing ? nil : path.map { "\($0) does not exist: only PATRONI_* variables count" }
         return LocalConfiguration(values: reader.tree, warnings: [missing].compactMap(\.self) + reader.warnings)
     }
 
-    /// The file's values without variables, and the variables' values; nil: the file can't be read. Blocks on the disk.
+    /// Returns the values from the file and from the environment separately, or nil if the file cannot be read. It
+    /// blocks on the disk.
     package func layers() -> (file: JSONObject, environment: JSONObject)? {
         var plain = self
         plain.environment = environment.filter { $0.key == "PATRONI_CONFIGURATION" }

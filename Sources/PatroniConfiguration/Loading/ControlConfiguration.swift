@@ -1,20 +1,21 @@
-// The part of a configuration that patronictl needs: the cluster, the store, and the login to members.
+// The part of a configuration that patronictl needs: the cluster, the DCS, and the credentials for the members' REST
+// APIs.
 
 import PatroniClusterModel
 import PatroniSupport
 import SystemPackage
 
-/// The configuration of `patronictl` (CFG-035). Only a store is required.
+/// The configuration of `patronictl` (CFG-035). Only a DCS section is required.
 package struct ControlConfiguration: Sendable, Equatable {
     package var scope: String?
     package var namespace: String
     package var citus: CitusSettings?
     package var control: ControlSettings
     package var store: StoreSettings
-    /// The member whose file this is, with its REST API's address: it is asked when the store doesn't answer.
+    /// The member that this file configures, with its REST API address. It is queried if the DCS is unreachable.
     package var ownMember: Member?
 
-    /// `insecure` is the command line's `-k`: it can only turn the certificate check off.
+    /// `insecure` is the command-line option `-k`. It can disable certificate verification but not enable it.
     package init(local tree: JSONObject, insecure: Bool = false) throws(ConfigurationError) {
         let tree = LegacyForms.rewritten(tree)
         let settings =
@@ -35,7 +36,7 @@ package struct ControlConfiguration: Sendable, Equatable {
         }
     }
 
-    /// The configuration that a store's client is made from. patronictl has no member and no PostgreSQL, so those parts
+    /// Returns a configuration for creating a DCS client. patronictl has no member and no PostgreSQL, so those parts
     /// are placeholders.
     package func storeConfiguration(scope: String, group: Int?) -> AgentConfiguration {
         let nowhere = Endpoint(host: "", port: 0)

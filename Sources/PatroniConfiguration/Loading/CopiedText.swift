@@ -1,16 +1,16 @@
-// What copying leaves in texts: invisible characters from web pages, and typographic quotes from word processors.
+// Detects copy-and-paste artifacts: invisible characters from web pages and typographic quotes from word processors.
 
 import PatroniSupport
 
-/// Such a character counts as a part of the name or value, and most are not seen on a screen.
+/// Finds characters that become part of a name or value, although most of them are not visible on screen.
 enum CopiedText {
-    /// No-break spaces, spaces without a width, and byte-order marks inside a text.
+    /// No-break spaces, zero-width spaces and byte-order marks.
     private static let unseen: Set<Unicode.Scalar> = [
         "\u{A0}", "\u{2007}", "\u{202F}", "\u{200B}", "\u{2060}", "\u{FEFF}",
     ]
     private static let opening: Set<Character> = ["“", "”", "„", "«", "»", "‘", "’", "‚"]
 
-    /// The place, counted in characters from 1, and the name of the first invisible one.
+    /// Returns the one-based column and the code point of the first invisible character.
     static func invisible(in text: String) -> (column: Int, name: String)? {
         for (index, scalar) in text.unicodeScalars.enumerated() where unseen.contains(scalar) {
             return (index + 1, "U+" + scalar.value.padded(4, radix: 16, uppercase: true))
@@ -18,7 +18,7 @@ enum CopiedText {
         return nil
     }
 
-    /// One line for each name and text value with a remainder.
+    /// Returns a warning for each name and string value that contains an artifact.
     static func complaints(in value: JSON, at path: String = "") -> [String] {
         switch value {
         case .object(let table):

@@ -1,18 +1,19 @@
-// PATRONI_* variables as a configuration tree.
+// Converts PATRONI_* environment variables into a configuration tree.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The settings that environment variables hold.
+/// Reads settings from environment variables.
 struct EnvironmentReader {
     static let prefix = "PATRONI_"
 
     private let variables: [String: String]
     private(set) var tree = JSONObject()
-    /// Values that could not be used, one line each (CFG-046).
+    /// One warning for each value that could not be used (CFG-046).
     private(set) var warnings: [String] = []
 
-    /// Empty variables count as not set. `file` may hold the other half of a login.
+    /// Empty variables are treated as unset. `file` can contain the DCS section to which credentials in the environment
+    /// belong.
     init(_ environment: [String: String], beside file: JSONObject = [:]) {
         variables = environment.filter { !$0.value.isEmpty && !ServiceVariable.matches(name: $0.key, value: $0.value) }
         readSchema()
@@ -22,13 +23,13 @@ struct EnvironmentReader {
         nameRemainders()
     }
 
-    /// These stores' username and password are read last (CFG-513).
+    /// The DCS sections whose username and password are read last (CFG-513).
     private static let sectionsWithLogin = ["etcd", "etcd3"]
     private static let logins = Set(sectionsWithLogin.flatMap { ["\($0).username", "\($0).password"] })
     private static let ofSchema = Set(Schema.local.flatMap(\.environment))
 
-    /// Whether Patroni reads this variable, and removes it from the environment; other names with the same prefix belong
-    /// to scripts (CFG-032).
+    /// Returns whether Patroni reads this variable and removes it from the environment. Other names with the same
+    /// prefix belong to scripts (CFG-032).
     static func isOurs(_ name: String) -> Bool {
         guard name.hasPrefix(prefix) else { return false }
         let variable = String(name.dropFirst(prefix.count))
@@ -38,7 +39,8 @@ struct EnvironmentReader {
             }
     }
 
-    /// Scripts may have variables with the same prefix, so only names very similar to a known one are reported.
+    /// Warns about misspelled names. Scripts can have variables with the same prefix, so only names very similar to a
+    /// known one are reported.
     private mutating func nameMisspelt() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) && !Self.isOurs(name) {
             let variable = String(name.dropFirst(Self.prefix.count))
@@ -50,7 +52,7 @@ struct EnvironmentReader {
         }
     }
 
-    /// Settings that only files and the store hold, by the variable that people expect.
+    /// Settings that have no environment variable, keyed by the variable name that a user would expect.
     private static let withoutVariable: [String: String] = {
         func name(_ setting: Setting) -> String { setting.path.replacing(".", with: "_").uppercased() }
         let shared = Schema.dynamic.map {
@@ -60,7 +62,7 @@ struct EnvironmentReader {
         return Dictionary(shared + local) { $1 }
     }()
 
-    /// In these, blanks and quotes have no meaning of their own.
+    /// The variables in whose values whitespace and quotes have no syntactic meaning.
     private static let texts = Set(
         Schema.local.filter { setting in
             switch setting.kind {
@@ -69,8 +71,8 @@ struct EnvironmentReader {
             }
         }.flatMap(\.environment))
 
-    /// `docker run --env-file` and scripts take a file's lines as they are: quotes, comments and Windows' line ends get into the
-    /// values. They stay there, as with Patroni.
+    /// Warns about quotes, comments and Windows line endings in values. `docker run --env-file` and scripts take the
+    /// lines of a file literally. The values are not corrected, as in Patroni.
     private mutating func nameRemainders() {
         for name in variables.keys.sorted() where name.hasPrefix(Self.prefix) {
             guard Self.texts.contains(String(name.dropFirst(Self.prefix.count))), let text = variables[name],
@@ -109,7 +111,7 @@ struct EnvironmentReader {
             if let value = convert(text, for: setting, variable: name) {
                 set(setting.keys, value)
             } else if warnings.count > complaints, setting.path.hasPrefix("restapi.allowlist") {
-                // An ignored allowlist would let every client in, so its unreadable text is kept as the value.
+                // Ignoring an invalid allowlist would admit every client, so its text is kept as the value.
                 set(setting.keys, .string(text))
             }
         }
@@ -138,13 +140,13 @@ struct EnvironmentReader {
         return nil
     }
 
-    /// `one,two`, `'one','two'` or a YAML list (CFG-044).
+    /// Parses `one,two`, `'one','two'` or a YAML list (CFG-044).
     private mutating func list(_ text: String, _ variable: String) -> JSON? {
         let isYAML = text.trimmed.hasPrefix("-") || text.contains("[")
         return yaml(isYAML ? text : "[\(text)]", variable)
     }
 
-    /// `a: 1, b: 2` or a YAML table (CFG-045).
+    /// Parses `a: 1, b: 2` or a YAML mapping (CFG-045).
     private mutating func table(_ text: String, _ variable: String) -> JSON? {
         yaml(text.trimmed.hasPrefix("{") ? text : "{\(text)}", variable)
     }
@@ -160,7 +162,7 @@ struct EnvironmentReader {
         }
     }
 
-    // MARK: sections that only Patroni has, derived from the variable's name (CFG-493 to CFG-512)
+    // MARK: Sections that only Patroni has, derived from the variable name (CFG-493 to CFG-512)
 
     private enum Conversion { case text, number, list, table, flag }
 
@@ -181,7 +183,7 @@ struct EnvironmentReader {
         return all
     }()
 
-    /// `CONSUL_HOST` is `consul` and `HOST`; nil for a variable without a known form.
+    /// Splits `CONSUL_HOST` into the section `consul` and the key `host`. Returns nil if the name has no known form.
     private static func split(_ variable: String) -> (section: String, suffix: String, conversion: Conversion)? {
         let parts = variable.split(separator: "_", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, !parts[0].isEmpty else { return nil }
@@ -212,7 +214,8 @@ struct EnvironmentReader {
         }
     }
 
-    /// Username and password alone make no section (CFG-513): the servers are in another variable, or in the file.
+    /// A username and password alone do not create a section (CFG-513). The servers must be set in another variable or
+    /// in the file.
     private mutating func readStoreLogin(_ section: String, beside file: JSONObject) {
         guard tree[section]?.object != nil || file[section]?.object?.isEmpty == false else { return }
         for key in ["username", "password"] {

@@ -1,16 +1,17 @@
-// Allowed values with which a member can't do its work. They are named at the start, because later only a refusal or a silence shows.
+// Warns at startup about valid values that prevent a member from working. Later, the only symptom would be a rejected
+// login or a missing member.
 
 import PatroniSupport
 
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
 package enum Hindrances {
-    /// `tree`: the member's file with its variables.
+    /// `tree` is the local configuration, including environment variables.
     package static func inFile(_ tree: JSONObject) -> [String] {
         let tree = LegacyForms.rewritten(tree)
         return [name(in: tree)].compactMap(\.self) + secrets(in: tree) + CopiedText.complaints(in: .object(tree))
     }
 
-    /// A member's key ends at the next slash, so the others never see such a member.
+    /// A member key ends at the next slash, so other members never see a member whose name contains one.
     private static func name(in tree: JSONObject) -> String? {
         guard let name = tree.value("name")?.pythonText, name.contains("/") else { return nil }
         let better = name.split(separator: "/").joined(separator: "-")
@@ -19,7 +20,7 @@ package enum Hindrances {
             + " Call it \(better.isEmpty ? "something else" : better)"
     }
 
-    /// Files and `echo` end texts with a line break, which then belongs to the secret.
+    /// Files and `echo` add a trailing newline, which then becomes part of the secret.
     private static func secrets(in tree: JSONObject) -> [String] {
         Schema.local.compactMap { setting in
             guard setting.path.hasSuffix("password") || setting.path.hasSuffix("token"),

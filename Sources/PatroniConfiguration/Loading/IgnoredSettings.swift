@@ -1,11 +1,12 @@
-// Settings without an effect: each is reported once, so that operators don't rely on it.
+// Finds settings that have no effect. Each is reported once, so that administrators do not rely on it.
 
 import PatroniClusterModel
 import PatroniSupport
 
 /// Warnings for the agent's log and for `patroni preflight`, one line each.
 package enum IgnoredSettings {
-    /// In the member's own file and variables. `dynamic` is the store's half, which may refer to methods in the file.
+    /// Returns warnings about the local configuration. `dynamic` is the dynamic configuration, which can refer to
+    /// methods defined in the file.
     package static func inFile(_ tree: JSONObject, dynamic: JSONObject) -> [String] {
         let methods = methods(in: tree).union(Self.methods(in: dynamic))
         let strangers = Schema.localNames.strangers(in: tree, methods: methods).map { stranger in
@@ -17,7 +18,7 @@ package enum IgnoredSettings {
                 return
                     "\(stranger.path): it belongs to what the cluster shares and is ignored here, use patronictl edit-config"
             }
-            // A misspelt dynamic setting such as `loop_wiat` belongs to the store, too.
+            // A misspelled dynamic setting such as `loop_wiat` also gets a suggestion.
             let top = stranger.path.contains(".") ? [] : Schema.dynamic.compactMap(\.keys.first)
             return line(stranger, or: KnownNames.nearest(to: stranger.path, among: top))
         }
@@ -26,7 +27,7 @@ package enum IgnoredSettings {
             + (WatchdogSettings(TreeReader(tree)).complaint.map { [$0] } ?? [])
     }
 
-    /// In the dynamic configuration, which all members share.
+    /// Returns warnings about the dynamic configuration.
     package static func shared(_ values: JSONObject) -> [String] {
         let strangers = Schema.dynamicNames.strangers(in: values, methods: methods(in: values)).map { stranger in
             if Schema.localOnlyPostgres.contains(where: { stranger.path == "postgresql.\($0)" }) {
@@ -38,8 +39,8 @@ package enum IgnoredSettings {
         return strangers + parameters(in: values) + notYet(Schema.notYet, in: values)
     }
 
-    /// A parameter of an extension, or of a newer PostgreSQL, has a name of its own: only one that resembles a known name is
-    /// taken for a slip.
+    /// Extensions and newer PostgreSQL versions have their own parameters, so only a name that resembles a known one is
+    /// reported as a typo.
     private static func parameters(in tree: JSONObject) -> [String] {
         (tree.value("postgresql.parameters")?.object ?? [:]).pairs.compactMap { name, _ in
             let lowered = name.lowercased()
@@ -76,7 +77,7 @@ package enum IgnoredSettings {
         ]
     }
 
-    /// Names of methods to fill a data directory that this half of the configuration refers to.
+    /// Returns the names of the replica creation and bootstrap methods that `tree` refers to.
     private static func methods(in tree: JSONObject) -> Set<String> {
         let paths = [
             "postgresql.create_replica_methods", "postgresql.create_replica_method",

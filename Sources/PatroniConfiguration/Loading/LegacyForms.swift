@@ -1,9 +1,9 @@
-// Old forms of the configuration file that Patroni still reads (CFG-029 to CFG-031).
+// Converts legacy forms of the configuration file that Patroni still accepts (CFG-029 to CFG-031).
 
 import PatroniSupport
 
 enum LegacyForms {
-    /// The same configuration in the present form.
+    /// Returns the same configuration in its current form.
     static func rewritten(_ tree: JSONObject) -> JSONObject {
         var tree = tree
         for section in ["restapi", "ctl"] { rewriteLogin(of: section, in: &tree) }
@@ -35,7 +35,7 @@ enum LegacyForms {
         return tree
     }
 
-    /// `auth: user:password`, the old form of a login (CFG-027).
+    /// Converts the legacy form `auth: user:password` (CFG-027).
     private static func rewriteLogin(of section: String, in tree: inout JSONObject) {
         guard var settings = tree[section]?.object, settings["authentication"] == nil, let text = settings["auth"]
         else { return }

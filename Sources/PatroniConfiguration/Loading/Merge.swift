@@ -3,8 +3,8 @@
 import PatroniSupport
 
 extension JSONObject {
-    /// Merges `patch` into this object: tables are merged, null removes, any other value replaces. Returns whether
-    /// something changed; a value that is written the same is no change.
+    /// Merges `patch` into this object: mappings are merged, null removes a key, and any other value replaces the old
+    /// one. Returns whether anything changed. A value with the same textual form is not a change.
     @discardableResult
     package mutating func apply(patch: JSONObject) -> Bool {
         var isChanged = false

@@ -1,15 +1,17 @@
-// After a major upgrade: where PostgreSQL's programs are, while the configuration still names those of the old version.
+// Records the location of the new PostgreSQL binaries after a major upgrade, while the configuration still points to
+// the old ones.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// `DATA_DIR.bin_dir`, two lines of YAML beside the data directory. The member's own file often belongs to root or to another
-/// tool, so the upgrade leaves it alone. As soon as an operator changes `bin_dir` there, that counts.
+/// The file `DATA_DIR.bin_dir`, two lines of YAML next to the data directory. The upgrade does not edit the local
+/// configuration file, which often belongs to root or to another tool. The override ends as soon as an administrator
+/// changes `bin_dir` in that file.
 package struct ProgramsNote: Sendable, Hashable {
-    /// The `bin_dir` that the configuration has.
+    /// The `bin_dir` in the configuration.
     package var configured: FilePath
-    /// The one that counts instead.
+    /// The directory that is used instead.
     package var folder: FilePath
 
     package init(configured: FilePath, folder: FilePath) {
@@ -19,7 +21,7 @@ package struct ProgramsNote: Sendable, Hashable {
 
     package static func path(_ dataDirectory: FilePath) -> FilePath { dataDirectory.appendingSuffix(".bin_dir") }
 
-    /// Nil when there is none that can be read. Blocking.
+    /// Returns nil if there is no readable override file. This call blocks.
     package static func read(_ dataDirectory: FilePath) -> ProgramsNote? {
         guard let bytes = try? FileReading.bytes(path(dataDirectory), limit: 1 << 16),
             let note = try? YAML.parse(bytes, source: path(dataDirectory).string), let folder = note["bin_dir"]?.string
@@ -27,11 +29,11 @@ package struct ProgramsNote: Sendable, Hashable {
         return ProgramsNote(configured: FilePath(note["instead_of"]?.string ?? ""), folder: FilePath(folder))
     }
 
-    /// Notes that programs in `folder` are to be used where now those in `current` are. Blocking.
+    /// Records that the binaries in the first directory replace those in `current`. This call blocks.
     package static func write(_ folder: FilePath, insteadOf current: FilePath, for dataDirectory: FilePath)
         throws(FileError)
     {
-        // After a second upgrade the configuration may still name the programs from before the first one.
+        // After a second upgrade, the configuration might still point to the binaries from before the first one.
         let last = read(dataDirectory)
         let configured = last?.folder == current ? last?.configured ?? current : current
         try AtomicFile.write(
@@ -50,7 +52,8 @@ package struct ProgramsNote: Sendable, Hashable {
 }
 
 extension LocalConfiguration {
-    /// Puts the new programs in the place of the old ones. Blocking. patronictl runs none, and tells nothing.
+    /// Applies the `bin_dir` override, if any. This call blocks. patronictl runs no PostgreSQL binaries and suppresses
+    /// the warning.
     mutating func followUpgrade(tells: Bool) {
         func normalized(_ text: String) -> FilePath { text.isEmpty ? "" : ProcessPlace.here.absolute(text) }
         guard let data = values.value(at: ["postgresql", "data_dir"])?.string.map(normalized),

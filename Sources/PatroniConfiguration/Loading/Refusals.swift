@@ -1,16 +1,19 @@
-// Readable configurations that would leave the member unprotected: the agent neither starts with one nor reloads it.
+// Detects well-formed configurations that would leave the member unprotected. The agent rejects them at startup and on
+// reload.
 
 import PatroniSupport
 
-/// Each of these looks like protection, or like a restore, and would silently have no effect.
+/// Each of these checks finds a setting that appears to enable a protection or a restore but would silently have no
+/// effect.
 enum Refusals {
-    /// One line for each problem, with its remedy.
+    /// Returns one line for each problem, with its remedy.
     static func problems(in tree: JSONObject) -> [String] {
         halfLogins(in: tree) + misspelt(in: tree)
             + [certificates(in: tree), method(in: tree), watchdog(in: tree)].compactMap(\.self)
     }
 
-    /// A login with one half missing, misspelt or null (an undefined variable of a template) protects nothing.
+    /// Credentials protect nothing if the username or password is missing, misspelled or null (such as an undefined
+    /// template variable).
     static func halfLogins(in tree: JSONObject) -> [String] {
         ["restapi", "ctl"].compactMap { section in
             let path = "\(section).authentication"
@@ -27,7 +30,7 @@ enum Refusals {
         }
     }
 
-    /// Elsewhere an unknown name is a warning; here the misspelt protection would let every client in.
+    /// An unknown name is normally only a warning, but a misspelled access control setting would admit every client.
     private static func misspelt(in tree: JSONObject) -> [String] {
         let guards = ["authentication", "allowlist", "allowlist_include_members", "verify_client"]
         guard let section = tree["restapi"]?.object else { return [] }
@@ -37,8 +40,8 @@ enum Refusals {
         }
     }
 
-    /// Clients send no certificate over plain HTTP. Where a password or an allowlist protects the API as well, the
-    /// setting is harmless.
+    /// Clients send no certificate over plain HTTP. The setting is harmless if a password or an allowlist also protects
+    /// the API.
     private static func certificates(in tree: JSONObject) -> String? {
         let reader = TreeReader(tree)
         let mode = reader.text("restapi.verify_client")?.lowercased() ?? "none"
@@ -49,7 +52,7 @@ enum Refusals {
             + "certificate, and every client may change things. Set restapi.certfile, or remove restapi.verify_client"
     }
 
-    /// A named method asks for a restore, so an empty cluster must not be created instead (CFG-124).
+    /// A custom bootstrap method indicates a restore, so an empty cluster must not be created instead (CFG-124).
     private static func method(in tree: JSONObject) -> String? {
         guard let method = TreeReader(tree).nonEmpty("bootstrap.method"), method != "initdb" else { return nil }
         if tree.value("bootstrap")?[method]?["command"]?.string?.isEmpty == false { return nil }
@@ -58,7 +61,7 @@ enum Refusals {
             + "instead of restored. Add the section with its command, or remove bootstrap.method"
     }
 
-    /// A required watchdog that can't work is refused, as in Patroni (HA-009, HA-300).
+    /// A required watchdog that cannot work is rejected, as in Patroni (HA-009, HA-300).
     private static func watchdog(in tree: JSONObject) -> String? {
         let watchdog = WatchdogSettings(TreeReader(tree))
         guard watchdog.mode == .required, case .unknown(let driver) = watchdog.driver else { return nil }

@@ -1,4 +1,4 @@
-// The store that a configuration names, and how to reach it.
+// Reads the DCS type and its connection settings from a configuration.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -10,8 +10,7 @@ extension StoreSettings {
         (Schema.availableStores + Schema.missingStores).contains { tree[$0]?.isFalsy == false }
     }
 
-    /// The first store section that this program supports; one that only Patroni supports is an error when there is no
-    /// other.
+    /// Uses the first supported DCS section. A section that only Patroni supports is an error if there is no other.
     package init(tree: JSONObject) throws(ConfigurationError) {
         let available = Schema.availableStores.joined(separator: ", ")
         guard let kind = Schema.availableStores.first(where: { tree[$0]?.isFalsy == false }) else {
@@ -48,7 +47,8 @@ extension StoreSettings {
         }
     }
 
-    /// The stores of all other sections. An unreadable section is left out: no cluster can have used it.
+    /// Returns the settings of all other DCS sections. An invalid section is omitted, because no cluster can have used
+    /// it.
     static func unused(in tree: JSONObject) -> [StoreSettings] {
         let sections = Schema.availableStores.filter { tree[$0]?.isFalsy == false }
         return sections.dropFirst().compactMap { section in
@@ -58,17 +58,17 @@ extension StoreSettings {
         }
     }
 
-    /// Refuses ambiguous stores: members that watch different leader keys, or another group's key, would all become
-    /// primaries.
+    /// Rejects an ambiguous DCS configuration. Members that watch different leader keys, or another group's key, would
+    /// cause split-brain.
     private static func refuseTwoTruths(_ tree: JSONObject, _ kind: String) throws(ConfigurationError) {
-        // Patroni takes the first section in alphabetical order, even an empty one; it doesn't know `embedded`.
+        // Patroni uses the first section in alphabetical order, even an empty one, and it does not support `embedded`.
         let others = (Schema.missingStores + Schema.availableStores).filter { $0 != "embedded" }.sorted()
         if kind != "embedded", let other = others.first(where: { tree[$0] != nil && $0 < kind }) {
             throw ConfigurationError(
                 "\(other) and \(kind) are both there, and Patroni would use \(other): members with different stores would each"
                     + " have a primary. Remove the section that is not used")
         }
-        // Patroni ignores such a section, so that all groups would be one cluster.
+        // Patroni ignores such a section, which would merge all groups into one cluster.
         if let group = tree.value("citus.group"), CitusSettings(TreeReader(tree)) == nil {
             throw ConfigurationError(
                 "citus.group is \(group.pythonText), but citus.database is not set: without both there are no groups, and all"
@@ -137,7 +137,7 @@ extension Etcd3Settings {
         if let slash = rest.firstIndex(of: "/") { rest = rest[..<slash] }
         if let at = rest.lastIndex(of: "@") {
             let login = rest[..<at].split(separator: ":", maxSplits: 1).map(String.init)
-            // The password may be set separately, as by a variable.
+            // The password can be set separately, for example by an environment variable.
             if let name = login.first, let secret = login.count == 2 ? login[1] : password {
                 credentials = Credentials(username: name, password: secret)
             }

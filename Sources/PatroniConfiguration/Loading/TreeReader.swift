@@ -1,11 +1,11 @@
-// Typed values from a checked tree; defaults come from the schema.
+// Reads typed values from a validated configuration tree. Defaults come from the schema.
 
 import PatroniClusterModel
 import PatroniSupport
 import SystemPackage
 
-/// Reads settings by path. The tree has been checked against the schema, so a value that can't be converted is a
-/// programming error and reads as missing.
+/// Reads settings by path. The tree has been validated against the schema, so a value that cannot be converted is a
+/// programming error and is treated as missing.
 struct TreeReader {
     let tree: JSONObject
     var settings = Schema.localByPath
@@ -15,7 +15,7 @@ struct TreeReader {
         self.settings = settings
     }
 
-    /// The written value, or the default.
+    /// Returns the configured value, or the default.
     func value(_ path: String) -> JSON? {
         guard let setting = settings[path] else { preconditionFailure("\(path) is not declared in the schema") }
         if case .found(let value) = tree.look(at: setting.keys) { return value }
@@ -26,7 +26,7 @@ struct TreeReader {
         value(path).flatMap { $0.isScalar ? $0.pythonText : nil }
     }
 
-    /// As ``text(_:)``, but an empty text counts as missing.
+    /// Like ``text(_:)``, but an empty string is treated as missing.
     func nonEmpty(_ path: String) -> String? {
         text(path).flatMap { $0.isEmpty ? nil : $0 }
     }
@@ -34,7 +34,7 @@ struct TreeReader {
     /// Returns the file system path that a setting names, or nil if the setting is absent or empty.
     func path(_ setting: String) -> FilePath? { nonEmpty(setting).map { FilePath($0) } }
 
-    /// A certificate with its key; nil when none is named.
+    /// Returns the certificate and its key, or nil if no certificate is configured.
     func identity(_ certificate: String, key: String, password: String? = nil) -> TLSIdentity? {
         path(certificate).map { file in
             TLSIdentity(
@@ -42,7 +42,7 @@ struct TreeReader {
         }
     }
 
-    /// The written value if it can be converted, or the default.
+    /// Returns the configured value if it can be converted, and the default otherwise.
     private func converted<Value>(_ path: String, _ convert: (JSON) -> Value?) -> Value? {
         value(path).flatMap(convert) ?? settings[path]?.fallback.flatMap(convert)
     }

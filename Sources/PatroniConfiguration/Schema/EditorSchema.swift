@@ -1,4 +1,5 @@
-// The JSON Schema of patroni.yml for editors: names, values and a line of help, generated from the settings' schema.
+// Generates a JSON Schema of patroni.yml for editors from the settings schema, with names, allowed values and help
+// texts.
 
 import PatroniSupport
 import SystemPackage
@@ -9,8 +10,9 @@ package enum EditorSchema {
     /// The comment by which editors with yaml-language-server find the schema.
     package static let reference = "# yaml-language-server: $schema=\(installedPath)"
 
-    /// The document, with a line for each setting. No setting is required here, because a configuration may be spread
-    /// over files and variables: `patroni --validate-config` checks the whole.
+    /// The JSON Schema document, with one line per setting. No setting is marked as required, because a configuration
+    /// can be spread over several files and environment variables. `patroni --validate-config` checks the complete
+    /// configuration.
     package static var text: String {
         var root = Section()
         for setting in Schema.local { root.add(setting.keys[...], property(setting), isDeclared: true) }
@@ -22,7 +24,7 @@ package enum EditorSchema {
             root.add(["bootstrap", "dcs"] + keys(path), [:], isDeclared: true)
         }
         for store in Schema.missingStores { root.add([store], ["type": "object"], isDeclared: true) }
-        // Names that Patroni checks in tables with otherwise free names: tags and PostgreSQL's parameters.
+        // Add the names that Patroni validates in otherwise free-form mappings: tags and PostgreSQL parameters.
         let checks = SpecialChecks([:])
         for section in CheckedSection.all where !section.path.isEmpty {
             for name in section.required + section.oneOf + section.optional {
@@ -34,19 +36,19 @@ package enum EditorSchema {
             "$schema": "http://json-schema.org/draft-07/schema#", "title": "Configuration of a member: patroni.yml",
         ]
         document.apply(patch: root.json(at: ""))
-        // Names for YAML anchors that other parts of the file refer to.
+        // Allow keys that only define YAML anchors.
         document["patternProperties"] = ["^(x-|_|\\.)": [:]]
         return lines(.object(document), indent: "") + "\n"
     }
 
     private static func keys(_ path: String) -> ArraySlice<String> { path.split(separator: ".").map(String.init)[...] }
 
-    /// A table and the names it may contain.
+    /// A mapping and the keys that it can contain.
     private struct Section {
         var own = JSONObject()
         var names: [String] = []
         var parts: [String: Section] = [:]
-        /// The table has declared settings: any other name is a mistake.
+        /// Whether the mapping has declared settings, which makes any other key an error.
         var isClosed = false
 
         /// Existing entries are kept.
@@ -65,7 +67,7 @@ package enum EditorSchema {
             var result = own
             result["type"] = "object"
             if isClosed {
-                // Methods to fill a data directory have free names.
+                // Replica creation and bootstrap methods can have any name.
                 let hasMethods = ["postgresql", "bootstrap", "bootstrap.dcs.postgresql"].contains(path)
                 result["additionalProperties"] = hasMethods ? ["type": ["object", "array"]] : false
             }
@@ -87,7 +89,7 @@ package enum EditorSchema {
     private static func property(_ kind: Setting.Kind, isText: Bool) -> JSONObject {
         switch kind {
         case .text, .address, .addresses: return ["type": "string"]
-        // Editors read YAML 1.2, where `on` is a text.
+        // Editors parse YAML 1.2, in which `on` is a string.
         case .flag: return ["enum": [true, false, "on", "off", "yes", "no"]]
         case .whole(let range, _): return whole(range, isText: isText)
         case .choice(let words):
@@ -121,7 +123,7 @@ package enum EditorSchema {
         return property
     }
 
-    /// A table of tables is written with a line for each entry.
+    /// Formats JSON with one line per entry for mappings that contain other mappings.
     private static func lines(_ value: JSON, indent: String) -> String {
         guard let table = value.object, table.pairs.contains(where: { $0.value.object?.isEmpty == false }) else {
             return value.text()

@@ -1,11 +1,11 @@
-// The names that are allowed in each section, and the one that a misspelt name probably means.
+// Finds unknown keys in a configuration and suggests corrections for misspelled ones.
 
 import PatroniSupport
 
-/// The names in a configuration's sections. A section that is not listed has free names, as PostgreSQL's parameters,
-/// tags and slots do.
+/// The valid keys of each configuration section. A section that is not listed accepts any key, as PostgreSQL
+/// parameters, tags and slots do.
 struct KnownNames: Sendable {
-    /// The allowed names of each section; the root is the empty text.
+    /// The valid keys by section path. The path of the root is the empty string.
     private let sections: [String: Set<String>]
 
     init(_ paths: [String]) {
@@ -21,14 +21,14 @@ struct KnownNames: Sendable {
     }
 
     struct Stranger: Sendable, Hashable {
-        /// Dotted, from the root.
+        /// The dotted path from the root.
         var path: String
-        /// The name that was probably meant, in the same section.
+        /// The most similar valid name in the same section.
         var nearest: String?
     }
 
-    /// All unknown names, outermost only. `methods` are methods to fill a data directory that the configuration refers
-    /// to: their sections have free names.
+    /// Returns the outermost unknown names. `methods` are the replica creation and bootstrap methods that the
+    /// configuration refers to, whose sections accept any key.
     func strangers(in table: JSONObject, methods: Set<String>, at section: String = "") -> [Stranger] {
         guard let names = sections[section] else { return [] }
         return table.pairs.flatMap { name, value -> [Stranger] in
@@ -36,7 +36,7 @@ struct KnownNames: Sendable {
             if names.contains(name) {
                 return value.object.map { strangers(in: $0, methods: methods, at: path) } ?? []
             }
-            // Names for YAML anchors that other parts of the file refer to.
+            // Ignore keys that only define YAML anchors.
             if name.hasPrefix("x-") || name.hasPrefix("_") || name.hasPrefix(".") { return [] }
             let isMethod = methods.contains(name) || value.object?["command"] != nil
             if isMethod, ["postgresql", "bootstrap"].contains(section) { return [] }
@@ -44,14 +44,14 @@ struct KnownNames: Sendable {
         }
     }
 
-    /// The name with the fewest differences, if they are few enough for a typing error.
+    /// Returns the name with the smallest edit distance, if that distance is small enough for a typo.
     static func nearest(to name: String, among names: some Sequence<String>, slips: Int? = nil) -> String? {
         let slips = slips ?? 1 + name.count / 5
         let distances = names.map { (name: $0, distance: distance(Array(name), Array($0))) }
         return distances.filter { $0.distance <= slips }.min { ($0.distance, $0.name) < ($1.distance, $1.name) }?.name
     }
 
-    /// The number of letters to add, remove, change or swap with their neighbour.
+    /// Returns the edit distance, counting insertions, deletions, substitutions and swaps of adjacent characters.
     private static func distance(_ left: [Character], _ right: [Character]) -> Int {
         var beforeLast: [Int] = []
         var last = Array(0...right.count)

@@ -1,4 +1,4 @@
-// Settings of the program itself: identity, log, REST API, patronictl.
+// The agent's own settings: identity, logging, REST API and patronictl.
 
 import PatroniSupport
 

@@ -1,4 +1,4 @@
-// Settings of the stores, and the dynamic settings that the whole cluster shares.
+// The DCS settings and the settings of the dynamic configuration.
 
 import PatroniSupport
 
@@ -80,7 +80,7 @@ extension Schema {
         ]
     }
 
-    /// etcd's old and new API have the same settings.
+    /// The sections for etcd's v2 and v3 APIs have the same settings.
     private static func etcd(_ section: String, _ variables: String) -> [Setting] {
         [
             Setting(
@@ -184,7 +184,7 @@ extension Schema {
         [dynamic("postgresql.use_slots", .flag, true, "Members stream through replication slots.")]
         + postgres.filter { $0.place == .both }
 
-    /// Old spellings of dynamic settings (CFG-211, CFG-212); the new one wins.
+    /// The legacy names of dynamic settings (CFG-211, CFG-212). The current name takes precedence.
     static let renamedDynamic = [
         "primary_start_timeout": "master_start_timeout", "primary_stop_timeout": "master_stop_timeout",
     ]

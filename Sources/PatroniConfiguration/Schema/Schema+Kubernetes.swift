@@ -1,4 +1,4 @@
-// Settings of Kubernetes as the store.
+// The settings of the Kubernetes DCS.
 
 import PatroniSupport
 

@@ -1,7 +1,8 @@
-// The names of PostgreSQL's parameters in all supported versions, for the question what a misspelt one means.
+// The names of the PostgreSQL parameters of all supported versions, used to suggest corrections for misspelled names.
 
 extension Schema {
-    /// In lower case, as PostgreSQL compares them. `ParameterRules` has the same names with what they accept.
+    /// The names are lowercase, because PostgreSQL compares them case-insensitively. `ParameterRules` lists the same
+    /// names with their allowed values.
     package static let parameterNames = Set(
         """
         allow_alter_system allow_in_place_tablespaces allow_system_table_mods application_name

@@ -1,4 +1,4 @@
-// Settings of the local PostgreSQL and of a new cluster.
+// The settings for the local PostgreSQL server and for bootstrapping a cluster.
 
 import PatroniSupport
 
@@ -8,12 +8,12 @@ extension Schema {
     ]
     static let callbacks = ["on_start", "on_stop", "on_restart", "on_reload", "on_role_change"]
     static let users = ["superuser", "replication", "rewind"]
-    /// Settings of a user's section besides name and password, named as in libpq (CFG-028).
+    /// The libpq options that a user's section accepts in addition to the username and password (CFG-028).
     package static let connectionOptions = [
         "sslmode", "sslcert", "sslkey", "sslpassword", "sslrootcert", "sslcrl", "sslcrldir", "gssencmode",
         "channel_binding", "sslnegotiation",
     ]
-    /// Settings that the store may not set for a member (CFG-017).
+    /// The PostgreSQL settings that are not allowed in the dynamic configuration (CFG-017).
     static let localOnlyPostgres: Set<String> = [
         "connect_address", "proxy_address", "listen", "config_dir", "data_dir", "pgpass", "authentication",
     ]

@@ -1,12 +1,12 @@
-// All settings in one list, and the lookups on it.
+// Combines all settings into one schema and provides lookups and validation.
 
 import PatroniSupport
 
-/// The one schema of settings.
+/// The declarations of all settings.
 package enum Schema {
-    /// Settings of the file and the environment.
+    /// The settings of the local configuration file and the environment.
     package static let local: [Setting] = agent + restAPI + control + postgres + bootstrap + stores + kubernetes
-    /// Settings of the store's `config` key.
+    /// The settings of the dynamic configuration.
     package static let dynamic: [Setting] = cluster + dynamicPostgres
 
     static let localByPath = byPath(local)
@@ -16,14 +16,14 @@ package enum Schema {
         Dictionary(settings.map { ($0.path, $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Stores that Patroni supports and this program does not.
+    /// The DCS types that only Patroni supports.
     static let missingStores = ["raft"]
-    /// The first with a section counts: `embedded`, which Patroni doesn't have, then the others in alphabetical order,
-    /// as in Patroni.
+    /// The supported DCS types. The first one that has a section is used: `embedded`, which Patroni does not have, and
+    /// then the others in alphabetical order, as in Patroni.
     static let availableStores = ["embedded", "consul", "etcd", "etcd3", "exhibitor", "kubernetes", "zookeeper"]
 
-    /// One line for every value that is not allowed. Missing values and unknown keys are no problem here; null counts
-    /// as missing.
+    /// Returns one line for each invalid value. Missing values and unknown keys are not reported, and null counts as
+    /// missing.
     static func problems(in tree: JSONObject, settings: [Setting], prefix: String = "") -> [String] {
         var problems: [String] = []
         var brokenSections: Set<String> = []
@@ -46,11 +46,11 @@ package enum Schema {
     }
 }
 
-/// The value found at a path.
+/// The result of looking up a path in a configuration tree.
 enum Lookup {
     case missing
     case found(JSON)
-    /// A part of the path is a value other than a table.
+    /// A component of the path is not a mapping.
     case blocked(section: String, value: JSON)
 }
 
@@ -67,14 +67,14 @@ extension JSONObject {
         return .found(current)
     }
 
-    /// The value at a dotted path; nil when it is missing or null.
+    /// Returns the value at a dotted path, or nil if it is missing or null.
     func value(_ path: String) -> JSON? {
         if case .found(let value) = look(at: path.split(separator: ".").map(String.init)) { value } else { nil }
     }
 }
 
 extension JSON {
-    /// The value for a message; secrets are not shown.
+    /// Formats the value for a message and hides secrets.
     fileprivate func shown(at path: String) -> String {
         // A misplaced list can hold a whole section, with its secrets.
         let text = path + (isScalar ? "" : pythonRepresentation)
@@ -84,6 +84,6 @@ extension JSON {
 }
 
 extension String {
-    /// At most 80 characters, so that a message stays one line.
+    /// The string truncated to 80 characters, so that a message fits on one line.
     var shortened: String { count > 80 ? prefix(77) + "..." : self }
 }

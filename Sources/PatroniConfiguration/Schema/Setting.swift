@@ -1,70 +1,71 @@
-// One setting's declaration: the parser, the checks, the environment and the documentation are derived from it.
+// The declaration of a setting, from which parsing, validation, environment variables and documentation are derived.
 
 import PatroniClusterModel
 import PatroniSupport
 
 /// One setting, declared once in ``Schema``.
 package struct Setting: Sendable {
-    /// The values that a setting takes.
+    /// The type of a setting's value.
     package enum Kind: Sendable, Hashable {
-        /// Any single value; numbers and booleans are taken as the text they are written as.
+        /// Any scalar. Numbers and Booleans are converted to strings.
         case text
-        /// on/off, true/false, yes/no, 1/0.
+        /// A Boolean: on/off, true/false, yes/no or 1/0.
         case flag
-        /// A whole number; `unit` is its unit when a suffix may be given (`s`, `B`).
+        /// An integer. If `unit` is set (`s`, `B`), the value can have a unit suffix and is converted to `unit`.
         case whole(ClosedRange<Int64>, unit: String? = nil)
-        /// One of these words, in any case.
+        /// One of these words, case-insensitively.
         case choice([String])
-        /// `host:port`; without a default the port is required.
+        /// `host:port`. The port is required if there is no default.
         case address(defaultPort: Int?)
-        /// Addresses, comma separated, with one port.
+        /// Comma-separated addresses with one port.
         case addresses(defaultPort: Int)
-        /// A list of texts, or one comma-separated text.
+        /// A list of strings, or one comma-separated string.
         case list
-        /// A list of texts in which commas have no meaning.
+        /// A list of strings in which commas are not separators.
         case lines
-        /// Names with values.
+        /// A mapping.
         case table
-        /// A list of names with values.
+        /// A list of mappings.
         case tables
-        /// Long options of a program: a list of words and one-key tables, or one table.
+        /// Long command-line options: a list of words and single-key mappings, or one mapping.
         case options
-        /// A list or one text.
+        /// A list or a string.
         case textOrList
-        /// Any value; the code that uses it checks it.
+        /// Any value. The code that uses it validates it.
         case anything
     }
 
-    /// Where the setting may be written.
+    /// The configuration in which the setting can appear.
     package enum Place: Sendable, Hashable {
         case local
         case dynamic
-        /// In both; the local one wins (CFG-016).
+        /// In either configuration. The local value takes precedence (CFG-016).
         case both
     }
 
     /// When a change takes effect.
     package enum Effect: Sendable, Hashable {
         case reload
-        /// With the next restart of the agent.
+        /// At the next restart of the agent.
         case restart
         /// Only when a new cluster is created.
         case bootstrap
-        /// With the next turn of the loop.
+        /// In the next HA cycle.
         case nextTurn
         /// After a restart of PostgreSQL.
         case pendingRestart
     }
 
-    /// Dotted, from the root of the file; a dynamic setting's from the root of the `config` key.
+    /// The dotted path from the root of the file, or from the root of the dynamic configuration for a dynamic setting.
     package let path: String
     package let kind: Kind
     package let isRequired: Bool
-    /// The default, as it would be written; nil: none.
+    /// The default as it would be written in the file, or nil if there is none.
     package let fallback: JSON?
     package let place: Place
     package let effect: Effect
-    /// Names of variables without `PATRONI_`; the first that is set counts, the others are older spellings.
+    /// The environment variable names without `PATRONI_`. The first one that is set is used. The later ones are legacy
+    /// names.
     package let environment: [String]
     /// One line for documentation and messages.
     package let help: String
@@ -98,12 +99,13 @@ package struct Setting: Sendable {
 
     func with(kind: Kind) -> Setting { Setting(self, kind: kind) }
 
-    /// The path's parts.
+    /// The components of `path`.
     package let keys: [String]
 }
 
 extension Setting {
-    /// Why `value` is not allowed, as the end of a sentence that begins with key and value; nil: it is allowed.
+    /// Returns why `value` is invalid, as the end of a sentence that starts with the key and value. Returns nil if it
+    /// is valid.
     package func complaint(about value: JSON) -> String? {
         switch kind {
         case .text: return value.isScalar ? nil : "expected one text"
@@ -158,7 +160,7 @@ extension Setting {
         return nil
     }
 
-    /// A list of texts from a list, or from a comma-separated text.
+    /// Converts a list or a comma-separated string to a list of strings.
     static func texts(_ value: JSON) -> [String]? {
         switch value {
         case .array(let items):

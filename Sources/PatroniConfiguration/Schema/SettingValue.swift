@@ -1,4 +1,4 @@
-// Converts a file's values to the wanted types, as leniently as Patroni does (CFG-036 to CFG-044).
+// Converts configuration values to the required types, as leniently as Patroni does (CFG-036 to CFG-044).
 
 import PatroniSupport
 
@@ -10,7 +10,7 @@ extension JSON {
         }
     }
 
-    /// The value as Python prints it: `True`, `None`, `1.0`; a text stays as it is.
+    /// The value as Python prints it: `True`, `None`, `1.0`. A string is unchanged.
     package var pythonText: String {
         switch self {
         case .null: "None"
@@ -26,7 +26,7 @@ extension JSON {
         }
     }
 
-    /// As ``pythonText``, with texts in quotes.
+    /// Like ``pythonText``, but with strings in quotes.
     package var pythonRepresentation: String {
         guard case .string(let text) = self else { return pythonText }
         let quote: Unicode.Scalar =
@@ -37,7 +37,7 @@ extension JSON {
 }
 
 extension StringProtocol {
-    /// Without white space at both ends.
+    /// The string without leading and trailing whitespace.
     var trimmed: String {
         let isSpace: (Character) -> Bool = { $0 == " " || $0 == "\t" || $0 == "\n" || $0 == "\r" || $0 == "\r\n" }
         var rest = self[...].drop(while: isSpace)
@@ -46,10 +46,10 @@ extension StringProtocol {
     }
 }
 
-/// Host and port in one text.
+/// Parses `host:port` strings.
 enum Address {
-    /// Splits at the last colon (CFG-043). The host may be empty, `*` or a list; nil when the port is invalid, or
-    /// missing without a default.
+    /// Splits at the last colon (CFG-043). The host can be empty, `*` or a list. Returns nil if the port is invalid, or
+    /// if it is missing and there is no default.
     static func split(_ text: String, defaultPort: Int?) -> (host: String, port: Int)? {
         let text = text.trimmed
         var hosts = Substring(text)
@@ -62,14 +62,14 @@ enum Address {
             port = value
         }
         guard let port else { return nil }
-        // Written as Patroni writes listen_addresses: any difference would make a running server seem to need a
-        // restart.
+        // Format the hosts exactly as Patroni writes listen_addresses. Any difference would make a running server
+        // appear to need a restart.
         guard hosts.contains(":") else { return (withoutBrackets(hosts.trimmed), port) }
         let list = hosts.split(separator: ",", omittingEmptySubsequences: false).map { withoutBrackets($0.trimmed) }
         return (list.joined(separator: ","), port)
     }
 
-    /// Whether one of the hosts is neither a name nor an address.
+    /// Returns whether one of the hosts contains a space and so is neither a name nor an address.
     static func isOdd(_ hosts: String) -> Bool {
         hosts.split(separator: ",").contains { $0.trimmed.contains(" ") }
     }
@@ -78,12 +78,13 @@ enum Address {
         host.hasPrefix("[") && host.hasSuffix("]") ? String(host.dropFirst().dropLast()) : host
     }
 
-    /// Patroni accepts IPv6 addresses without brackets: the last part is a port when the rest is an address by itself.
+    /// Patroni accepts IPv6 addresses without brackets. The last part is a port if the rest is a valid address by
+    /// itself.
     private static func hasPort(_ text: String, behind colon: String.Index) -> Bool {
         let (before, last) = (text[..<colon], text[text.index(after: colon)...])
         if last.contains("]") { return false }
         if before.hasSuffix("]") || !before.contains(":") || text.contains(",") { return true }
-        // When both readings are possible, the last part is a port only from 1024 on.
+        // If both interpretations are possible, the last part is a port only if it is at least 1024.
         return isIPv6(before) && (!isIPv6(text[...]) || Int(last).map { $0 >= 1024 } == true)
     }
 
@@ -98,10 +99,10 @@ enum Address {
     }
 }
 
-/// Numbers with PostgreSQL's units.
+/// Parses numbers with PostgreSQL units.
 package enum SettingNumber {
-    /// Decimal, `0x` hexadecimal or octal with a leading zero; a fraction is rounded half to even. A unit behind the
-    /// number is converted to `unit`; without `unit` it makes the text invalid (CFG-037 to CFG-040).
+    /// Parses a decimal, hexadecimal (`0x`) or octal (leading zero) integer. A fraction is rounded half to even. A
+    /// value with a unit suffix is converted to `unit`, and is invalid if `unit` is nil (CFG-037 to CFG-040).
     package static func whole(_ value: JSON, unit: String? = nil) -> Int64? {
         switch value {
         case .int(let number): return number
@@ -125,7 +126,7 @@ package enum SettingNumber {
         return Int64(exactly: converted.rounded(.toNearestOrEven))
     }
 
-    /// A number with a fraction.
+    /// Parses a floating-point number.
     package static func real(_ value: JSON, unit: String? = nil) -> Double? {
         switch value {
         case .int(let number): return Double(number)
@@ -139,7 +140,7 @@ package enum SettingNumber {
         }
     }
 
-    /// The number at the beginning, decimal, `0x` hexadecimal or `0` octal, and the text behind it.
+    /// Splits the text into its leading decimal, hexadecimal (`0x`) or octal (`0`) number and the remaining suffix.
     package static func split(_ text: String) -> (Double?, String) {
         let text = text.trimmed
         var rest = Substring(text)
@@ -180,7 +181,7 @@ package enum SettingNumber {
         return digits == 0 ? 0 : 1 + sign + digits
     }
 
-    /// Each unit in bytes, or in microseconds.
+    /// The size of each unit in bytes or microseconds.
     private static let bytes: [String: Double] = [
         "B": 1, "kB": 1024, "MB": 1_048_576, "GB": 1_073_741_824, "TB": 1_099_511_627_776,
     ]
@@ -216,7 +217,8 @@ extension String {
 }
 
 extension ToolOption {
-    /// Options from a list of words and one-key tables, or from one table (CFG-047); nil when it is neither.
+    /// Parses options from a list of words and single-key mappings, or from one mapping (CFG-047). Returns nil for any
+    /// other value.
     package static func read(_ value: JSON) -> [ToolOption]? {
         switch value {
         case .null: return []

@@ -1,4 +1,5 @@
-// The checks of `patroni --validate-config` on one value. The agent itself is more lenient: it accepts '5' for 5.
+// The checks that `patroni --validate-config` applies to one value. The agent itself is more lenient: it accepts '5'
+// for 5.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -7,22 +8,22 @@ enum Check: Sendable {
     case string
     case boolean
     case dictionary
-    /// `isText`: a number in quotes is accepted, too.
+    /// If `isText` is true, a quoted number is also accepted.
     case integer(ClosedRange<Int64>, isText: Bool = false, unit: String? = nil)
     case word([String], inAnyCase: Bool = false)
     indirect case list(of: Check)
     /// A list of such values, or a single one.
     indirect case oneOrMore(Check)
-    /// Passes when one of the two passes.
+    /// Passes if either check passes.
     indirect case either(Check, Check)
-    /// A table in which all of these names are required.
+    /// A mapping in which all of these keys are required.
     indirect case fields([(name: String, check: Check)])
-    /// A custom rule: returns what is wrong with the value, or nil.
+    /// A custom rule that returns an error message, or nil if the value is valid.
     case rule(@Sendable (JSON) -> String?)
-    /// A question about a text that only the machine can answer.
+    /// A string that has to be checked against the local host.
     case asks(@Sendable (String) -> MachineQuestion?)
 
-    /// The strict form of the setting's kind; nil: there is no check.
+    /// Creates the strict check for the setting's kind. Fails if the kind has none.
     init?(_ setting: Setting) {
         switch setting.kind {
         case .text: self = .string
@@ -35,13 +36,13 @@ enum Check: Sendable {
         }
     }
 
-    /// A value that is not allowed, or a question for the machine.
+    /// An invalid value, or a check that still has to run on the local host.
     enum Doubt {
         case complaint(String)
         case question(MachineQuestion)
     }
 
-    /// A doubt about a value below the checked one, with its path.
+    /// An outcome for the checked value or a nested one, with its relative path.
     typealias Place = (path: [String], value: JSON, doubt: Doubt)
 
     func doubts(about value: JSON) -> [Place] {
@@ -92,16 +93,16 @@ enum Check: Sendable {
     static func failed(_ detail: String) -> String { "didn't pass validation: \(detail)" }
 }
 
-/// Questions that only the machine can answer on which the configuration is to be used.
+/// A check that must run on the host where the configuration will be used.
 package enum MachineQuestion: Sendable, Hashable {
     /// Whether the port is free on these hosts.
     case isFree(hosts: [String], port: Int)
-    /// Whether a server answers at each of these addresses.
+    /// Whether a server responds at each of these addresses.
     case answers([Endpoint])
-    /// Whether the directory is empty or missing, or holds data of the same version as the program `postgres`.
+    /// Whether the directory is empty or missing, or contains data of the same version as the `postgres` binary.
     case holdsData(String, programs: String, postgres: String)
-    /// Whether this program is in the folder; an empty folder means PATH.
+    /// Whether the binary is in the directory. An empty directory string means PATH.
     case hasProgram(String, in: String)
-    /// Whether all of these programs are in the folder.
+    /// Whether all of these binaries are in the directory.
     case hasPrograms([String], in: String)
 }

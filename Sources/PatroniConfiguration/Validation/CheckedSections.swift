@@ -1,15 +1,15 @@
-// The settings that `patroni --validate-config` checks, and the required ones: as in Patroni 4.1.5 (CFG-298). A value's check
-// follows from its kind in the schema; the exceptions are in `SpecialChecks`.
+// The settings that `patroni --validate-config` checks or requires, as in Patroni 4.1.5 (CFG-298). The check for a
+// value follows from its kind in the schema, except for those in `SpecialChecks`.
 
-/// A table in the configuration file. Names that are not listed are not checked (CFG-299).
+/// A mapping in the configuration file. Keys that are not listed are not checked (CFG-299).
 struct CheckedSection: Sendable {
     var path: String
     var isRequired = false
     var required: [String] = []
-    /// At least one of them is required.
+    /// Keys of which at least one is required.
     var oneOf: [String] = []
     var optional: [String] = []
-    /// At most one name of each pair is allowed.
+    /// Pairs of keys that must not both be present.
     var rivals: [[String]] = []
 
     static let all: [CheckedSection] = member + stores + cluster + postgres
@@ -107,10 +107,10 @@ struct CheckedSection: Sendable {
 }
 
 extension Schema {
-    /// Sections of stores that Patroni knows.
+    /// The DCS sections that Patroni supports.
     static let patroniStores = (availableStores + missingStores).filter { $0 != "embedded" }.sorted()
 
-    /// PostgreSQL's parameters that are checked for a new cluster (CFG-303).
+    /// The PostgreSQL parameters that are checked for a new cluster (CFG-303).
     static let checkedParameters: [(name: String, range: ClosedRange<Int64>)] =
         [("max_connections", 1...262_143), ("max_locks_per_transaction", 10...2_147_483_647)]
         + [

@@ -1,9 +1,10 @@
-// Checks that don't follow from a setting's kind: addresses, programs, data, and settings that only Patroni checks.
+// Checks that do not follow from a setting's kind: addresses, binaries, the data directory, and settings that only
+// Patroni checks.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Checks by path, for one configuration: the check of one value may depend on others.
+/// The checks by path for one configuration. The check for one value can depend on other values.
 struct SpecialChecks {
     private let tree: JSONObject
     private var checks: [String: Check] = [
@@ -15,7 +16,7 @@ struct SpecialChecks {
         "restapi.server_tokens": .word(["minimal", "productonly", "original"], inAnyCase: true),
         "watchdog.mode": .rule { $0 == false || ["off", "automatic", "required"].contains($0) ? nil : "Wrong value" },
         "citus.database": .string, "citus.group": .integer(0...Int64.max),
-        // The code that reads these settings checks their words.
+        // The code that reads these settings validates their values.
         "consul.scheme": .string, "etcd.protocol": .string, "etcd3.protocol": .string,
         "zookeeper.use_ssl": .boolean, "zookeeper.verify": .boolean,
         "exhibitor.hosts": .list(of: .string), "exhibitor.port": .integer(0...65_535),
@@ -64,7 +65,7 @@ struct SpecialChecks {
                 return .isFree(hosts: hosts.isEmpty ? ["*"] : hosts, port: address.port)
             }
         }
-        // The embedded store's members are all on one machine, so local addresses reach them.
+        // With the embedded DCS all members are on one host, so loopback addresses are valid.
         let isOneMachine = tree["embedded"] != nil
         for path in ["restapi.connect_address", "postgresql.connect_address", "postgresql.proxy_address"] {
             checks[path] = .rule { value in

@@ -1,10 +1,11 @@
-// `patroni --validate-config`: the problems of a configuration file, in Patroni's words (CFG-295 to CFG-305).
+// Implements `patroni --validate-config`, which reports the problems of a configuration file with Patroni's messages
+// (CFG-295 to CFG-305).
 
 import PatroniSupport
 
-/// A value and what is wrong with it. Tools split the line at its blanks.
+/// An invalid or missing value. External tools split the description at its spaces.
 package struct Complaint: Sendable, Hashable, CustomStringConvertible {
-    /// Dotted; items of lists by their number.
+    /// The dotted path. List items are identified by their index.
     package var path: String
     /// Empty when the value is missing.
     package var value: String
@@ -19,19 +20,19 @@ package struct Complaint: Sendable, Hashable, CustomStringConvertible {
     package var description: String { "\(path) \(value) \(message)" }
 }
 
-/// Complaints that need no I/O, and questions that the machine has to answer.
+/// The issues that can be found without I/O, and the checks that still have to run on the host.
 package struct Validation: Sendable {
     package private(set) var complaints: [Complaint] = []
     package private(set) var questions: [(question: MachineQuestion, path: String, value: String)] = []
 
-    /// `tree`: the file's values with `PATRONI_*` variables over them.
+    /// `tree` is the configuration file merged with the `PATRONI_*` environment variables.
     package init(_ tree: JSONObject) {
         let checks = SpecialChecks(tree)
         for section in CheckedSection.all { look(at: section, in: tree, checks) }
         addPrograms(tree)
     }
 
-    /// The same checks on a dynamic configuration, as if it were in `bootstrap.dcs`.
+    /// Validates a dynamic configuration as if it were in `bootstrap.dcs`.
     static func complaints(aboutShared values: JSONObject) -> [Complaint] {
         let prefix = "bootstrap.dcs."
         return Validation(["bootstrap": ["dcs": .object(values)]]).complaints.compactMap { complaint in
@@ -42,7 +43,7 @@ package struct Validation: Sendable {
         }
     }
 
-    /// A missing name is reported once, by the table that lacks it.
+    /// Validates one section. A missing key is reported once, for the mapping that lacks it.
     private mutating func look(at section: CheckedSection, in tree: JSONObject, _ checks: SpecialChecks) {
         guard let value = tree.written(section.path) else {
             let parent = section.path.split(separator: ".").dropLast().joined(separator: ".")
@@ -74,7 +75,7 @@ package struct Validation: Sendable {
         }
     }
 
-    /// PostgreSQL's programs are required, in `bin_dir` or in PATH (CFG-301).
+    /// The PostgreSQL binaries must be in `bin_dir` or in PATH (CFG-301).
     private mutating func addPrograms(_ tree: JSONObject) {
         guard let postgres = tree["postgresql"]?.object else { return }
         let names = Schema.programs.filter { $0 != "pg_rewind" }
@@ -95,7 +96,7 @@ package struct Validation: Sendable {
 }
 
 extension JSONObject {
-    /// The value at a dotted path, null included: Patroni reports an empty value as a mistake.
+    /// Returns the value at a dotted path even if it is null, because Patroni reports an empty value as an error.
     fileprivate func written(_ path: String) -> JSON? {
         if path.isEmpty { return .object(self) }
         return value(at: path.split(separator: ".").map(String.init)[...])

@@ -1,13 +1,13 @@
-// Reads YAML 1.1 as PyYAML's safe loader does, into JSON values with the order of keys kept.
+// Parses YAML 1.1 into JSON values as PyYAML's safe loader does, preserving the order of keys.
 
 import CYAML
 import PatroniSupport
 
-/// Why a text is not usable YAML, and where.
+/// A YAML parse error and its position.
 package struct YAMLError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The file's path, or a description of the text.
     package let source: String
-    /// Both count from 1.
+    /// The one-based line number. The column is also one-based.
     package let line: Int
     package let column: Int
     package let problem: String
@@ -17,12 +17,13 @@ package struct YAMLError: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// Reading and writing YAML (CFG-033).
 package enum YAML {
-    /// How deep lists and mappings may nest.
+    /// The maximum nesting depth of lists and mappings.
     package static let maximumDepth = JSON.maximumDepth
-    /// The largest number of values in a document after aliases are followed: a few lines of aliases can mean billions.
+    /// The maximum number of values in a document after aliases are expanded. A few lines of aliases can expand to
+    /// billions of values.
     package static let maximumSize = 1_000_000
 
-    /// Reads one document; an empty text is null.
+    /// Parses one document. An empty text yields null.
     package static func parse(_ text: String, source: String = "YAML text") throws(YAMLError) -> JSON {
         try parse(Array(text.utf8), source: source)
     }
@@ -122,7 +123,7 @@ final class EventReader {
         let state = parser.pointee
         let fault = YAMLFault(in: UnsafeBufferPointer(input))
         if state.error == YAML_READER_ERROR {
-            // libyaml reads ahead of the parser, so its mark is behind the byte's true place.
+            // libyaml reads ahead of the parser, so its mark is not the position of the invalid byte.
             let offset = Int(state.problem_offset)
             let (line, column) = fault.place(ofByte: offset)
             let problem = fault.words(Self.words(state.problem), ofByte: offset)

@@ -1,4 +1,4 @@
-// Builds one value from libyaml's events: anchors, aliases, merge keys, tags, and the limits on all of them.
+// Builds a value from libyaml's events, handling anchors, aliases, merge keys, tags and size limits.
 
 import PatroniSupport
 
@@ -12,7 +12,7 @@ struct Composer {
 
     private final class State {
         var anchors: [String: Node] = [:]
-        /// Anchors of the collections being read: an alias to one of them would be endless.
+        /// The anchors of the collections that are being read. An alias to one of them would be recursive.
         var open: Set<String> = []
     }
 
@@ -125,7 +125,7 @@ struct Composer {
         return Node(value: .object(JSONObject(merged + own)), size: size)
     }
 
-    /// `<<: *one` or `<<: [*first, *second]`, where the first wins.
+    /// Expands `<<: *one` or `<<: [*first, *second]`. Earlier mappings take precedence.
     private func pairsToMerge(_ value: JSON, _ event: YAMLEvent) throws(YAMLError) -> [(String, JSON)] {
         let sources = value.array ?? [value]
         var result: [(String, JSON)] = []

@@ -1,19 +1,19 @@
-// libyaml's complaints about encodings and tabs, with the character's place and name.
+// Adds the position and name of the offending character to libyaml's errors about encodings and tabs.
 
-/// Finds the character that a complaint is about, because libyaml doesn't name it.
+/// Finds the character that an error refers to, because libyaml does not identify it.
 struct YAMLFault {
     private let bytes: UnsafeBufferPointer<UInt8>
 
     init(in bytes: UnsafeBufferPointer<UInt8>) { self.bytes = bytes }
 
-    /// Line and column of a byte, both from 1.
+    /// Returns the one-based line and column of a byte.
     func place(ofByte offset: Int) -> (line: Int, column: Int) {
         let before = bytes.prefix(max(0, offset))
         let start = before.lastIndex(of: Self.newline).map { $0 + 1 } ?? 0
         return (before.count { $0 == Self.newline } + 1, before[start...].count(where: Self.beginsCharacter) + 1)
     }
 
-    /// For a byte that is not valid text.
+    /// Returns the message for a byte that is not valid text.
     func words(_ problem: String, ofByte offset: Int) -> String {
         let value = bytes.indices.contains(offset) ? bytes[offset] : nil
         if problem.contains("UTF-8"), let value {
@@ -25,7 +25,8 @@ struct YAMLFault {
         return problem
     }
 
-    /// `problem` with the character at this place, and with an invisible one that may be its cause.
+    /// Returns `problem` extended with the character at this position, or with an invisible character that might have
+    /// caused it.
     func words(_ problem: String, line: Int, column: Int) -> String {
         let unnamed = "found character that cannot start any token"
         let text = text(ofLine: line)
@@ -41,7 +42,8 @@ struct YAMLFault {
         return problem.dropLast(unnamed.count) + named
     }
 
-    /// libyaml takes a no-break space for a letter, and complains only where the rest doesn't fit, up to two lines later.
+    /// libyaml treats a no-break space as a letter, and fails only where the following text does not fit, up to two
+    /// lines later.
     private func invisible(upTo last: Int) -> String? {
         for line in (max(1, last - 2)..<last + 1).reversed() {
             guard let found = CopiedText.invisible(in: text(ofLine: line) ?? "") else { continue }

@@ -1,9 +1,9 @@
-// Plain YAML 1.1 words: on and off are booleans, 0644 is octal, 1:30 is ninety (CFG-033, CFG-532).
+// Resolves plain YAML 1.1 scalars: on and off are Booleans, 0644 is octal, and 1:30 is 90 (CFG-033, CFG-532).
 
 import PatroniSupport
 
 enum YAMLScalar {
-    /// The value of an unquoted word; a text when it has no other meaning. Dates stay texts.
+    /// Returns the value of an unquoted scalar, which is a string unless it has another meaning. Dates remain strings.
     static func resolve(_ text: String) -> JSON {
         guard let first = text.utf8.first else { return .null }
         switch text {
@@ -18,7 +18,7 @@ enum YAMLScalar {
         }
     }
 
-    /// Texts that PyYAML quotes because they mean more to it: dates, `<<` and `=`.
+    /// Returns whether PyYAML quotes the string because of its special meaning: dates, `<<` and `=`.
     static func looksSpecial(_ text: String) -> Bool {
         if text == "<<" || text == "=" { return true }
         let bytes = Array(text.utf8)
@@ -28,7 +28,7 @@ enum YAMLScalar {
         return isTimestamp(text)
     }
 
-    /// A date of YAML 1.1: `2026-11-21`, optionally with a time.
+    /// Returns whether the text is a YAML 1.1 date such as `2026-11-21`, optionally with a time.
     private static func isTimestamp(_ text: String) -> Bool {
         if text.wholeMatch(of: #/[0-9]{4}-[0-9]{2}-[0-9]{2}/#) != nil { return true }
         let date = #/[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt]|[ \t]+)[0-9]{1,2}:[0-9]{2}:[0-9]{2}(\.[0-9]*)?/#
@@ -72,7 +72,7 @@ enum YAMLScalar {
 
     private static let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
 
-    /// `1:30:00`: hours, minutes and seconds, or other digits in base 60.
+    /// Parses a base-60 number such as `1:30:00`.
     private static func sexagesimal(_ text: Substring) -> Int64? {
         var total: Int64 = 0
         for (index, part) in text.split(separator: ":", omittingEmptySubsequences: false).enumerated() {
@@ -88,7 +88,7 @@ enum YAMLScalar {
         return total
     }
 
-    /// A number with a decimal point; `1e3` is a text in YAML 1.1, `1.0e+3` is a number.
+    /// Parses a number with a decimal point. In YAML 1.1, `1e3` is a string and `1.0e+3` is a number.
     static func float(_ text: String) -> JSON? {
         var rest = Substring(text)
         let isNegative = rest.hasPrefix("-")

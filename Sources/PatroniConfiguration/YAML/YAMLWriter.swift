@@ -4,13 +4,13 @@ import PatroniSupport
 
 extension YAML {
     package enum Style: Sendable {
-        /// One line an entry.
+        /// One line per entry.
         case block
-        /// All in one line, as far as it fits.
+        /// Everything on one line, as far as it fits.
         case flow
     }
 
-    /// The text of `value`, keys sorted, lines folded behind column 200; ends with a line break.
+    /// Serializes `value` with sorted keys and lines folded after column 200. The result ends with a newline.
     package static func text(_ value: JSON, style: Style = .block) -> String {
         var writer = YAMLWriter(rootStyle: style)
         return writer.document(value)
@@ -48,7 +48,7 @@ private struct YAMLWriter {
         }
     }
 
-    /// Writes a value at the cursor; `indent` is the column of its own entries.
+    /// Writes a value at the current position. `indent` is the column of its entries.
     private mutating func node(_ value: JSON, indent: Int, isFlow: Bool) {
         switch value {
         case .object(let object):
@@ -61,7 +61,7 @@ private struct YAMLWriter {
         }
     }
 
-    // MARK: block style
+    // MARK: Block style
 
     private mutating func blockMapping(_ object: JSONObject, indent: Int) {
         for (index, pair) in sorted(object).enumerated() {
@@ -95,7 +95,7 @@ private struct YAMLWriter {
         }
     }
 
-    /// Returns whether the key is a complex one, whose value is written in a line of its own.
+    /// Writes a key. Returns whether it is a complex key, whose value goes on a separate line.
     private mutating func key(_ text: String, indent: Int, isFlow: Bool) -> Bool {
         let scalars = text.unicodeScalars
         let isComplex = scalars.isEmpty || scalars.count > 122 || scalars.contains(where: \.isYAMLBreak)
@@ -104,7 +104,7 @@ private struct YAMLWriter {
         return isComplex
     }
 
-    // MARK: flow style
+    // MARK: Flow style
 
     private mutating func flowMapping(_ object: JSONObject, indent: Int) {
         write("{")
@@ -137,7 +137,7 @@ private struct YAMLWriter {
         }
     }
 
-    // MARK: scalars
+    // MARK: Scalars
 
     private mutating func scalar(_ value: JSON, indent: Int, isKey: Bool, isFlow: Bool) {
         switch value {
@@ -169,8 +169,8 @@ private struct YAMLWriter {
         }
     }
 
-    /// A plain or single-quoted text. Lines may be broken at a single blank; a line break in the text becomes an empty
-    /// line.
+    /// Writes a plain or single-quoted string. Lines can be folded at a single space, and a newline in the string
+    /// becomes an empty line.
     private mutating func folded(_ text: [Unicode.Scalar], indent: Int, splits: Bool, quote: String?) {
         if let quote { write(quote) }
         var start = 0
@@ -236,7 +236,7 @@ private struct YAMLWriter {
     }
 }
 
-/// The styles that a text can be written in.
+/// Determines the styles in which a string can be written.
 private struct ScalarAnalysis {
     var isMultiline = false
     var allowsFlowPlain = true

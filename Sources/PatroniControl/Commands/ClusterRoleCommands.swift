@@ -1,5 +1,5 @@
-// `demote-cluster` and `promote-cluster`: a cluster becomes the standby of another one, or stands on its own again
-// (CTL-072 to CTL-075).
+// The `demote-cluster` and `promote-cluster` commands, which convert a cluster to a standby cluster and back (CTL-072
+// to CTL-075).
 
 import ArgumentParser
 import PatroniClusterModel
@@ -53,14 +53,15 @@ struct PromoteClusterCommand: ControlCommand {
     }
 }
 
-/// What both commands do: change the section `standby_cluster`, then watch until the leader has the wanted role.
+/// The shared implementation of both commands. It changes the `standby_cluster` section and waits until the leader has
+/// the target role.
 private struct ClusterRoleChange {
-    /// `standby_cluster` from now on; nil: none.
+    /// The new `standby_cluster` section, or nil to remove it.
     let section: JSONObject?
     let scope: String
     let isForced: Bool
 
-    /// `demot` or `promot`, the stem that all messages share.
+    /// `demot` or `promot`, the word stem that all messages share.
     private var stem: String { section == nil ? "promot" : "demot" }
     private var wanted: MemberRole { section == nil ? .primary : .standbyLeader }
 

@@ -1,5 +1,5 @@
-// `config explain`: a setting's value at each member, which layer sets it, and what a change needs. Patroni has no such
-// command.
+// The `config explain` command, which shows a setting's value on each member, its source, and what a change requires.
+// Patroni has no such command.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -47,8 +47,8 @@ struct ExplainCommand: ControlCommand {
         session.show(explanation.text(at: first) + others.joined(), Self.json(answers), format)
     }
 
-    /// Nil: the member can't be asked, which is reported. An unknown name is unknown at every member, so it ends the
-    /// command.
+    /// Queries one member. If that fails, it prints the error and returns nil. An unknown setting name ends the
+    /// command, because it would be unknown on every member.
     private func ask(_ member: Member, _ session: ControlSession) async throws(ControlError) -> SettingExplanation? {
         let answer: HTTPAnswer
         do throws(HTTPFailure) {
@@ -79,7 +79,7 @@ struct ExplainCommand: ControlCommand {
 extension SettingExplanation {
     var origin: String { layers.first { $0.weight == .counts }?.origin ?? "no layer" }
 
-    /// The value first, then the layers that set it, from the strongest to the weakest.
+    /// Returns the value, followed by the layers that set it in order of precedence.
     func text(at member: MemberName) -> String {
         let width = layers.map(\.value.columns).reduce(0, max)
         let lines = layers.map { layer in

@@ -1,4 +1,4 @@
-// `failover` and `switchover`: move leadership to another member (CTL-046 to CTL-061).
+// The `failover` and `switchover` commands, which move leadership to another member (CTL-046 to CTL-061).
 
 import ArgumentParser
 import Logging
@@ -52,7 +52,7 @@ struct SwitchoverCommand: ControlCommand {
     }
 }
 
-/// What both commands do; what the command line leaves out is asked for.
+/// The shared implementation of both commands. It prompts for any value that is missing from the command line.
 private struct LeaderChange {
     enum Kind: String { case failover, switchover }
 
@@ -154,7 +154,8 @@ private struct LeaderChange {
         try await session.terminal.require("Are you sure you want to \(question)\(demotion)?", else: refusal)
     }
 
-    /// Asks the leader's REST API, or the candidate's when there is no leader; falls back to the store.
+    /// Sends the request to the leader's REST API, or to the candidate's if there is no leader. If that fails, it
+    /// writes the request to the DCS.
     private func order(_ schedule: ScheduledTime?, _ view: ClusterView, _ session: ControlSession)
         async throws(ControlError)
     {
@@ -167,7 +168,7 @@ private struct LeaderChange {
             guard answer.status == 200 || answer.status == 202 else {
                 let word = kind == .failover ? "Failover" : "Switchover"
                 session.terminal.echo("\(word) failed, details: \(answer.status), \(answer.text)")
-                // The first line is Patroni's, which scripts compare.
+                // The first line matches Patroni's output, which scripts depend on.
                 let names = view.cluster.sync.standbys.map(\.text).sorted().joined(separator: ", ")
                 if answer.text == "candidate name does not match with sync_standby", !names.isEmpty {
                     session.terminal.echo("Only a synchronous standby can be the candidate: \(names)")
@@ -208,7 +209,7 @@ private struct LeaderChange {
 }
 
 extension ControlSession {
-    /// A write that did not certainly arrive ends the command.
+    /// Throws unless the write is known to have succeeded.
     func check(_ outcome: WriteOutcome) throws(ControlError) {
         switch outcome {
         case .written: return

@@ -1,13 +1,14 @@
-// Before maintenance mode ends without the leader's help: is the former primary accounted for?
+// Checks the former primary for a risk of split-brain before maintenance mode is ended without the leader.
 
 import PatroniClusterModel
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniPorts
 
-/// The former primary is accounted for if its agent responds and reports that PostgreSQL is not running as a primary.
+/// Resuming is safe if the former primary's agent responds and reports that PostgreSQL is not running as a primary.
 enum FormerPrimary {
-    /// Why a primary might be running that will not notice the end of maintenance mode; nil if there is no such risk.
+    /// Returns why a primary might be running that will not notice the end of maintenance mode, or nil if there is no
+    /// such risk.
     static func problem(in view: ClusterView, _ session: ControlSession) async -> String? {
         if view.settings.isStandbyCluster { return nil }
         let reports = await view.cluster.members.askAll { member in

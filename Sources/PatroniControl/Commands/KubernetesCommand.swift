@@ -1,5 +1,5 @@
-// `kubernetes`: `migrate-labels` switches the Services over when the role label's values change, which no single agent
-// can do.
+// The `kubernetes migrate-labels` command, which updates the Service selectors when the values of the role label
+// change. No single agent can do that.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -12,7 +12,7 @@ struct KubernetesCommand: ParsableCommand {
         commandName: "kubernetes", abstract: "Operations in Kubernetes", subcommands: [MigrateLabelsCommand.self])
 }
 
-/// Which labels the Services select.
+/// The label that the Services should select on.
 enum LabelStepChoice: String, CaseIterable, ExpressibleByArgument, Sendable {
     case toTemporary = "to-temporary"
     case toRole = "to-role"

@@ -1,4 +1,4 @@
-// `list` and `topology`: the members of one or more clusters.
+// The `list` and `topology` commands, which show the members of one or more clusters.
 
 import ArgumentParser
 import Logging
@@ -47,7 +47,7 @@ struct TopologyCommand: ControlCommand {
     }
 }
 
-/// What both commands do.
+/// The shared implementation of both commands.
 private struct MemberListing {
     var names: [String]
     var group: Int?
@@ -78,7 +78,7 @@ private struct MemberListing {
 }
 
 extension ControlSession {
-    /// The plain table, as commands print it before and after they act.
+    /// Prints the default member table, which commands show before and after they act.
     func showMembers(_ view: ClusterView, heading: String = "") {
         terminal.show(table: heading + MemberTable(view: view).text())
     }

@@ -1,4 +1,4 @@
-// Commands to single members: `reload`, `flush`.
+// The `reload` and `flush` commands, which act on individual members.
 
 import ArgumentParser
 import Logging
@@ -9,7 +9,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension ControlSession {
-    /// Prints one line about an answer; returns whether the request succeeded.
+    /// Prints one line about a response, and returns whether the request succeeded.
     @discardableResult
     func report(_ answer: HTTPAnswer, _ action: String, _ member: Member, isSilentOnSuccess: Bool = false) -> Bool {
         if answer.status >= 400 {

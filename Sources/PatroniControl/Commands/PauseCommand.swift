@@ -1,4 +1,4 @@
-// `pause` and `resume`: maintenance mode (CTL-065 to CTL-068).
+// The `pause` and `resume` commands, which turn maintenance mode on and off (CTL-065 to CTL-068).
 
 import ArgumentParser
 import Logging
@@ -51,7 +51,7 @@ private struct PauseSwitch {
         if view.settings.isPaused == isPause { throw .failed("Cluster is \(isPause ? "already" : "not") paused") }
         var needsCheck = !isPause
         for member in view.reachableLeaderFirst {
-            // A leader that processes the request is accounted for: it can reach the DCS.
+            // The check is unnecessary if the leader processes the request, because it can then reach the DCS.
             if needsCheck, member.name != view.leaderName {
                 needsCheck = false
                 try await confirmRisk(view, session)
@@ -76,7 +76,8 @@ private struct PauseSwitch {
         throw .failed("Can not find accessible cluster member")
     }
 
-    /// Without a terminal the warning is all there is: scripts must be able to resume after a real failure.
+    /// Warns about a risk of split-brain and prompts for confirmation. Without a terminal it only warns, because
+    /// scripts must be able to resume after a real failure.
     private func confirmRisk(_ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         guard let problem = await FormerPrimary.problem(in: view, session) else { return }
         session.terminal.complain(
@@ -90,7 +91,8 @@ private struct PauseSwitch {
             "Are you sure you want to resume cluster \(view.scope)?", else: "Aborting resume")
     }
 
-    /// 409 means that another client changed the configuration at the same moment: the member merges the request again.
+    /// Sends the request, and retries on status 409, which means that another client changed the configuration
+    /// concurrently.
     private func ask(_ member: Member, _ session: ControlSession) async throws(HTTPFailure) -> HTTPAnswer {
         let end = session.deadline()
         while true {
@@ -100,7 +102,8 @@ private struct PauseSwitch {
         }
     }
 
-    /// Members that have stopped writing their key are not waited for to the end (CTL-133).
+    /// Waits until all members have applied the change. Members that no longer update their key are not reported as
+    /// failures (CTL-133).
     private func waitUntilRecognized(_ old: ClusterView, _ session: ControlSession) async throws(ControlError) {
         session.terminal.echo("'\(word)' request sent, waiting until it is recognized by all nodes")
         let before = old.cluster.members.filter { $0.apiURL != nil }

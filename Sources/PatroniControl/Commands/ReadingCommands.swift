@@ -1,4 +1,4 @@
-// Commands that only read: `history`, `dsn`, `show-config`, `version`.
+// The read-only commands `history`, `dsn`, `show-config` and `version`.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -110,7 +110,7 @@ struct VersionCommand: ControlCommand {
         }
     }
 
-    /// `150018` as `15.18`, `90624` as `9.6.24`.
+    /// Formats a version number, such as `150018` as `15.18` and `90624` as `9.6.24`.
     static func postgres(_ number: Int64) -> String {
         number < 100_000
             ? "\(number / 10000).\(number / 100 % 100).\(number % 100)" : "\(number / 10000).\(number % 100)"

@@ -1,4 +1,5 @@
-// `reinit`: deletes a replica's data and copies them anew; with `--wait` until that is done, or has failed.
+// The `reinit` command, which deletes a replica's data and clones it again. With `--wait`, it waits for success or
+// failure.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -32,7 +33,7 @@ struct ReinitCommand: ControlCommand {
         try await selection.confirm(members, session)
         var waiting: [CopyUnderway] = []
         for member in members {
-            // A failure from before this request must not count as the copy's.
+            // A failure from before this request must not be attributed to it.
             let known = await wait ? session.lastFailure(member) : nil
             if try await start(member, session), wait { waiting.append(CopyUnderway(member: member, known: known)) }
         }
@@ -84,7 +85,7 @@ struct ReinitCommand: ControlCommand {
     }
 }
 
-/// A replica that is being copied anew, as its REST API shows it.
+/// Tracks a running reinitialization through the replica's REST API.
 private struct CopyUnderway {
     enum Progress {
         case underway, done
@@ -96,7 +97,8 @@ private struct CopyUnderway {
     let known: JSON?
     var idleLooks = 0
 
-    /// A member whose copy failed tries again at once, so its state alone may never show the failure.
+    /// Checks the progress. A member retries a failed clone immediately, so its state alone might never show the
+    /// failure.
     mutating func look(_ session: ControlSession) async throws(ControlError) -> Progress {
         if let failure = await session.lastFailure(member), failure != known {
             return .failed("\(failure["task"]?.string ?? "a task"): \(failure["why"]?.string ?? "no reason")")
@@ -109,7 +111,7 @@ private struct CopyUnderway {
             idleLooks = 0
             return .underway
         default:
-            // Between two steps of the copy the member is idle for a moment.
+            // The member is briefly idle between two steps of the reinitialization.
             idleLooks += 1
             return idleLooks < 5 ? .underway : .failed("PostgreSQL is in state \"\(state)\"")
         }
@@ -117,12 +119,12 @@ private struct CopyUnderway {
 }
 
 extension ControlSession {
-    /// Size and time of a new copy; nil when the leader can't tell.
+    /// Returns the size and duration of a base backup, or nil if the leader does not report its data size.
     fileprivate func copyCost(_ leader: Member) async -> String? {
         WriteReport(json: await page("writes", of: leader, within: .seconds(3)))?.dataSize.map(CopyAdvice.cost)
     }
 
-    /// The member's last failed task; nil when the member can't tell, as Patroni's can't.
+    /// Returns the member's last failed job, or nil if it reports none. Patroni never reports one.
     fileprivate func lastFailure(_ member: Member) async -> JSON? {
         guard let answer = try? await send(.get, "why", to: member, within: .seconds(5)), answer.isSuccess,
             let failure = answer.json?["last_failure"], !failure.isNull

@@ -1,4 +1,4 @@
-// `remove`: everything the store knows about a cluster (CTL-033).
+// The `remove` command, which deletes all of a cluster's keys from the DCS (CTL-033).
 
 import ArgumentParser
 import PatroniClusterModel

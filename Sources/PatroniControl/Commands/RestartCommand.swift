@@ -1,4 +1,5 @@
-// `restart`: PostgreSQL on some members, now or later (CTL-035 to CTL-041).
+// The `restart` command, which restarts PostgreSQL on selected members immediately or at a scheduled time (CTL-035 to
+// CTL-041).
 
 import ArgumentParser
 import PatroniClusterModel
@@ -42,7 +43,7 @@ struct RestartCommand: ControlCommand {
         }
         let schedule = try LocalTime.schedule(answer, now: session.now)
         if pending, schedule == nil { members = members.filter(\.pendingRestart) }
-        // Any member will do, but not always the same one: the clock's last digits decide.
+        // Pick a pseudo-random member, using the low digits of the clock.
         if onlyOne, !members.isEmpty {
             members = [members[Int(session.time.now.nanoseconds.magnitude / 1000 % UInt64(members.count))]]
         }
@@ -73,7 +74,7 @@ struct RestartCommand: ControlCommand {
         return body
     }
 
-    /// `9.5.2` before PostgreSQL 10, `10.1` from then on.
+    /// Returns an error message unless the version has the form `9.5.2`, or `10.1` for PostgreSQL 10 and later.
     static func complaint(aboutVersion text: String) -> String? {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false).map { Int($0) }
         guard parts.allSatisfy({ $0 != nil }), let major = parts.first ?? nil else {

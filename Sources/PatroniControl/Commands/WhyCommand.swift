@@ -1,4 +1,5 @@
-// `why`: the last change of leader, or of one member, from the members' flight records. Patroni has no such command.
+// The `why` command, which explains the last leader change or a member's last transition from the flight records.
+// Patroni has no such command.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -23,7 +24,7 @@ struct WhyCommand: ControlCommand {
         let (scope, group) = (try session.scope(clusterName), session.group(group))
         var look = ClusterLook(scope, group, session)
         try await look.readStore(within: .seconds(5))
-        // The members know their stories without the store.
+        // The members can report their transitions even if the DCS is unreachable.
         if memberName == nil || look.facts.storeTrouble != nil { await look.askMembers() }
         let facts = look.facts
         var members = facts.cluster.members
@@ -49,7 +50,7 @@ struct WhyCommand: ControlCommand {
 }
 
 extension ControlSession {
-    /// What a member reports about its last changes.
+    /// Fetches a member's report of its recent transitions.
     func why(_ member: Member) async -> WhyReport.Answer {
         do throws(HTTPFailure) {
             let answer = try await send(.get, "why", to: member, within: .seconds(5))
@@ -63,12 +64,12 @@ extension ControlSession {
     }
 }
 
-/// The members' answers, combined into one report.
+/// The members' responses to `GET /why`, combined into one report.
 struct WhyReport: Sendable {
     struct Answer: Sendable {
         enum Kind: Sendable {
             case page(JSON)
-            /// It answers, but has no `/why`: Patroni, or an older version.
+            /// The member responded but has no `/why` endpoint, because it runs Patroni or an older version.
             case keepsNoRecord
             case unreachable(String)
         }
@@ -79,7 +80,7 @@ struct WhyReport: Sendable {
         var page: JSON? { if case .page(let page) = kind { page } else { nil } }
         var lastChange: Story? { Story(json: page?["last_change"]) }
         var lastLeaderChange: Story? { Story(json: page?["last_leader_change"]) }
-        /// Why there is nothing from this member.
+        /// The reason why this member provided no report, if any.
         var complaint: String? {
             switch kind {
             case .page: nil
@@ -93,20 +94,21 @@ struct WhyReport: Sendable {
     var leader: MemberName?
     var isAboutOneMember: Bool
     var answers: [Answer]
-    /// The cluster's present state, in the words of `top`.
+    /// The cluster's current state, as `top` summarizes it.
     var headline: Headline?
-    /// Whether a member leads is then not known from the store.
+    /// Whether the DCS is unreachable, so that the leader is unknown.
     var isStoreSilent = false
 
-    /// The new leader's account, if it can be reached; otherwise that of the member that recorded the change last.
+    /// The last leader change as reported by the new leader or, if that is unreachable, by the member that recorded it
+    /// last.
     private var leaderChange: Story? {
-        // A story of an earlier leader would contradict the headline: members that can't be asked, or have a clock that is
-        // ahead, must not bring one up.
+        // Ignore reports about an earlier leader, which would contradict the headline. They can appear if a member is
+        // unreachable or its clock is ahead.
         let all = answers.compactMap(\.lastLeaderChange).filter { leader == nil || $0.newLeader == leader }
         return all.filter(\.isTakeover).max { $0.ended < $1.ended } ?? all.max { $0.ended < $1.ended }
     }
 
-    // MARK: for people
+    // MARK: Text output
 
     func text(zone: (WallTime) -> Int) -> String {
         var parts: [String] = []
@@ -145,7 +147,7 @@ struct WhyReport: Sendable {
         return parts.joined(separator: "\n")
     }
 
-    /// What the change has cost, as far as former leaders have come back.
+    /// Returns the transactions that the change lost, as reported by the former leaders that have rejoined.
     private func losses(since change: Story?) -> [String] {
         answers.compactMap { answer in
             guard let lost = answer.page?["lost"], let text = lost["text"]?.string, let change,
@@ -163,7 +165,7 @@ struct WhyReport: Sendable {
         }
     }
 
-    /// Why there is no leader: each member's own view of all members.
+    /// Explains why there is no leader, with each member's view of all members.
     private var nobodyLeads: String {
         let views = answers.compactMap { answer -> String? in
             guard let members = answer.page?["nobody_leads"]?["members"]?.array else { return nil }
@@ -173,7 +175,7 @@ struct WhyReport: Sendable {
         return "No member leads \(scope).\n" + views.joined()
     }
 
-    // MARK: for programs
+    // MARK: JSON output
 
     var json: JSON {
         let members = answers.map { answer -> JSON in

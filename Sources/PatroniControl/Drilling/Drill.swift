@@ -1,4 +1,4 @@
-// One drill, from the first row of its client to the last.
+// Runs one drill: starts a writing client, triggers the event, and measures downtime and data loss.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -16,7 +16,7 @@ struct Drill {
     private var time: any TimeSource { session.time }
 
     func carryOut(_ cluster: Cluster) async throws(ControlError) -> DrillReport {
-        // The table's name is unique, also when two drills run at once.
+        // The timestamp keeps the table name unique even if two drills run concurrently.
         let table = "patroni_drill_\(session.now.microseconds)"
         let writer = DrillWriter(target, table: table, time: time)
         _ = try await writer.ask("CREATE TABLE \(table) (row bigint PRIMARY KEY)", within: .zero)
@@ -46,7 +46,7 @@ struct Drill {
         let limit = (forecast.longestPause ?? .zero) * 2 + .seconds(60)
         let leader = await successor(of: former.name, by: began + limit)
         try await wait("rows are written again", limit, writer) {
-            // Continues past the pause, if there was one, long enough to notice a second one.
+            // Keep writing after any pause for long enough to detect a second one.
             let last = writer.acknowledged.last?.at ?? began
             return last - began > .seconds(1)
                 && writer.acknowledged.suffix(50).allSatisfy { last - $0.at < .seconds(5) }
@@ -58,7 +58,7 @@ struct Drill {
             returned: await returned(former.name, since: began))
     }
 
-    /// The longest gap between two consecutive acknowledged rows, of the gaps that ended after `began`.
+    /// Returns the longest gap between two consecutive acknowledged rows that ended after `began`.
     static func longestPause(_ moments: [Moment], since began: Moment) -> Duration {
         zip(moments, moments.dropFirst()).filter { $1 >= began }.map { $1 - $0 }.max() ?? .zero
     }

@@ -1,4 +1,5 @@
-// `drill`: makes the leader fail, or switches over, and reports what it has cost. Patroni has no such command.
+// The `drill` command, which triggers a failover or switchover and reports its downtime and data loss. Patroni has no
+// such command.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -60,7 +61,7 @@ struct DrillCommand: ControlCommand {
         let question = "Are you sure you want a \(kind.rawValue) of \(scope)\(when)?"
         if !force.isForced { try await session.terminal.require(question, else: "Aborted drill") }
         if let schedule { await session.time.sleep(until: session.time.now + (schedule.time - session.now)) }
-        // The cluster may have changed while the command waited.
+        // The cluster might have changed while the command was waiting.
         let (last, live) = try await foresee(scope, session)
         let result = try await Drill(
             kind: kind, place: ClusterPlace(scope: scope, group: session.group(group)), forecast: last,
@@ -71,7 +72,7 @@ struct DrillCommand: ControlCommand {
         if !result.surprises.isEmpty { throw .answered(1) }
     }
 
-    /// The forecast of the drill's cost; the drill is refused when that is too high or unknown.
+    /// Forecasts the drill. Throws if the cost is too high or unknown.
     private func foresee(_ scope: String, _ session: ControlSession) async throws(ControlError) -> (
         Forecast, LiveCluster
     ) {

@@ -1,4 +1,4 @@
-// What a drill measured, beside what `what-if` had forecast.
+// The measurements of a drill, compared with the `what-if` forecast.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -14,10 +14,10 @@ struct DrillReport: Sendable {
     var pause: Duration
     var acknowledged: Int
     var lost: Int
-    /// How long the old leader took until it streamed from the new one; nil: it doesn't stream yet.
+    /// How long the old leader took to stream from the new one, or nil if it is not streaming yet.
     var returned: Duration?
 
-    /// Where the forecast was too optimistic.
+    /// The results that were worse than the forecast.
     var surprises: [String] {
         var found: [String] = []
         if let leader, !(forecast.leaders + forecast.leadersIfAhead).contains(leader) {

@@ -1,4 +1,5 @@
-// The client of a drill: writes row after row through the current primary, and knows which rows were acknowledged.
+// The client of a drill, which continuously inserts rows on the current primary and records which ones were
+// acknowledged.
 
 import PatroniPlatform
 import PatroniPostgres
@@ -22,7 +23,7 @@ final class DrillWriter: Sendable {
     private let table: String
     private let time: any TimeSource
 
-    /// `target`: a connection string that leads to the current primary.
+    /// Creates a writer. The connection string must always resolve to the current primary.
     init(_ target: String, table: String, time: any TimeSource) {
         self.target = target
         self.table = table
@@ -34,7 +35,8 @@ final class DrillWriter: Sendable {
     var complaint: String? { state.withLock { $0.complaint } }
     func end() { state.withLock { $0.isOver = true } }
 
-    /// Returns after ``end()``. The pauses between rows are short enough to measure with, and long enough to cause no load.
+    /// Inserts rows until ``stop()`` is called. The interval is short enough for precise measurement and long enough to
+    /// cause little load.
     func run() async {
         var (connection, number) = (SQLConnection?.none, Int64(0))
         while !state.withLock({ $0.isOver }) {
@@ -55,7 +57,7 @@ final class DrillWriter: Sendable {
         await connection?.close()
     }
 
-    /// A statement on a connection of its own, tried until it works.
+    /// Executes a statement on a separate connection, retrying until it succeeds or `limit` has passed.
     func ask(_ statement: String, within limit: Duration) async throws(ControlError) -> SQLResult {
         let end = time.now + limit
         while true {

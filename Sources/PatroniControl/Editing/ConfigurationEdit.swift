@@ -1,10 +1,11 @@
-// `edit-config`: what the options do to the dynamic configuration (CTL-106 to CTL-109).
+// Applies the options of `edit-config` to the dynamic configuration (CTL-106 to CTL-109).
 
 import PatroniConfiguration
 import PatroniSupport
 
 enum ConfigurationEdit {
-    /// Sets `path.to.key=value` for each pair; null removes a key, and tables that become empty disappear.
+    /// Sets `path.to.key=value` for each pair. A null value removes the key, together with any mapping that becomes
+    /// empty.
     static func apply(_ pairs: [String], to values: JSONObject) throws(ControlError) -> JSONObject {
         var values = values
         for pair in pairs {
@@ -12,13 +13,14 @@ enum ConfigurationEdit {
             let path = Self.path(String(pair[..<equals]))
             let text = String(pair[pair.index(after: equals)...])
             let value = try yaml(Array(text.utf8), source: pair)
-            // Not `value.isNull ? nil : value`: that nil would be a JSON null.
+            // A plain `nil` in this expression would become a JSON null.
             values.set(value.isNull ? .none : .some(value), at: path[...])
         }
         return values
     }
 
-    /// Names of PostgreSQL's parameters may hold dots: below `postgresql.parameters` the rest is one name.
+    /// Splits a key at its dots. Everything after `postgresql.parameters` is one name, because PostgreSQL parameter
+    /// names can contain dots.
     private static func path(_ text: String) -> [String] {
         let bare = text.drop { $0 == " " }.dropLast { $0 == " " }
         let parts = bare.split(separator: ".", omittingEmptySubsequences: false).map(String.init)

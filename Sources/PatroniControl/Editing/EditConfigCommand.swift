@@ -1,4 +1,4 @@
-// `edit-config`: changes the dynamic configuration in the store (CTL-069).
+// The `edit-config` command, which changes the dynamic configuration in the DCS (CTL-069).
 
 import ArgumentParser
 import Glibc
@@ -71,7 +71,7 @@ struct EditConfigCommand: ControlCommand {
             return
         }
         if !quiet { try await show(UnifiedDiff(before, edited.text).text(), session) }
-        // Shown right before the question, because members ignore a misspelt name without a message.
+        // Print warnings just before the prompt, because members silently ignore a misspelt name.
         for doubt in DynamicSettings.doubts(edited.values, replacing: stored.values) {
             session.terminal.complain(doubt)
         }
@@ -89,8 +89,8 @@ struct EditConfigCommand: ControlCommand {
         }
     }
 
-    /// The new values, once every member would accept them. With an editor the operator gets another try, so that no typed text
-    /// is lost.
+    /// Returns the new values after validating them as the members would. In the editor, the operator can correct
+    /// errors without losing any text.
     private func accepted(
         _ values: JSONObject, _ before: String, _ scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (values: JSONObject, text: String) {
@@ -109,8 +109,8 @@ struct EditConfigCommand: ControlCommand {
 
     private var isEditing: Bool { replace == nil && apply == nil && pairs.isEmpty && postgresPairs.isEmpty }
 
-    /// Single values and patches are merged again when another client has changed the configuration meanwhile. A text that was
-    /// edited or replaced as a whole is not: that would silently undo the other change.
+    /// Writes the configuration. After a concurrent change, single values and patches are merged again. A text that was
+    /// edited or replaced as a whole is not, because that would silently revert the other change.
     private func write(
         _ values: JSONObject, over stored: StoredConfiguration, _ trial: TrialOfChange?, _ scope: String,
         _ session: ControlSession
@@ -155,7 +155,8 @@ struct EditConfigCommand: ControlCommand {
         }
     }
 
-    /// The text as the operator edited it. After a syntax error the editor opens again with the same text.
+    /// Returns the configuration as edited by the operator. After a syntax error, the editor can be reopened with the
+    /// same text.
     private func edited(
         _ before: String, _ scope: String, _ session: ControlSession
     ) async throws(ControlError) -> (JSONObject, String) {
@@ -172,7 +173,7 @@ struct EditConfigCommand: ControlCommand {
         }
     }
 
-    /// Keeps the text in a file, which the error message names.
+    /// Saves the text to a file and returns an error that names the file.
     private static func kept(_ text: String, _ scope: String) -> ControlError {
         let file = try? ScratchFile(
             name: fileName(scope), suffix: ".yaml", contents: text, ProcessEnvironment.readForOthers())
@@ -192,7 +193,7 @@ struct EditConfigCommand: ControlCommand {
         guard let editor = found else {
             throw .failed("EDITOR environment variable is not set. editor or vi are not available")
         }
-        // EDITOR may be a path with blanks, or a program with options (`code --wait`).
+        // `EDITOR` can be a path with spaces or a command with options (`code --wait`).
         let words =
             OtherProgram.find(editor, environment) == nil ? editor.split(separator: " ").map(String.init) : [editor]
         guard let program = words.first.flatMap({ OtherProgram.find($0, environment) }) else {
@@ -206,7 +207,7 @@ struct EditConfigCommand: ControlCommand {
         return String(decoding: try Self.read(file.path.string), as: UTF8.self)
     }
 
-    /// Plain text into a file or pipe; coloured and through a pager on a screen.
+    /// Prints the diff as plain text to a file or pipe, and in colour through a pager on a terminal.
     private func show(_ lines: [String], _ session: ControlSession) async throws(ControlError) {
         guard session.terminal.isScreen else {
             session.terminal.write(lines.map { $0 + "\n" }.joined())

@@ -1,4 +1,4 @@
-// Programs that take over the operator's terminal for a while: the editor and the pager.
+// Runs interactive programs, the editor and the pager, on the operator's terminal.
 
 import Glibc
 import PatroniConfiguration
@@ -6,13 +6,13 @@ import PatroniPlatform
 import SystemPackage
 
 enum OtherProgram {
-    /// The path of a program, looked up in PATH; nil when there is none.
+    /// Returns the path of an executable in `PATH`, or nil if it is not found.
     static func find(_ name: String, _ environment: [String: String]) -> FilePath? {
         Machine.findProgram(name, searchPath: environment["PATH"] ?? "/usr/bin:/bin")
     }
 
-    /// Runs a program to its end on this process's terminal; `input` replaces its standard input. Returns its exit
-    /// code.
+    /// Runs a program on this process's terminal and returns its exit code. If `input` is given, it replaces standard
+    /// input.
     static func run(
         _ path: FilePath, _ arguments: [String], _ environment: [String: String], input: String? = nil
     ) async throws(ControlError) -> Int32 {

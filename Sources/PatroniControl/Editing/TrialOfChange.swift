@@ -1,4 +1,5 @@
-// `edit-config --confirm 5m`: a change that the agents undo by themselves unless the operator confirms it.
+// Implements `edit-config --confirm 5m`, which makes a change that the agents roll back unless the operator confirms
+// it.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -6,14 +7,15 @@ import PatroniConfiguration
 import PatroniPorts
 import PatroniSupport
 
-/// `5m`, `90s`, `1h`, or seconds.
+/// A duration such as `5m`, `90s`, `1h`, or a number of seconds.
 struct TimeToConfirm: ExpressibleByArgument, Sendable, Hashable {
     var span: Duration
 
     init?(argument: String) {
         let digits = argument.prefix { $0.isASCII && $0.isNumber }
         let units: [String: Int] = ["": 1, "s": 1, "m": 60, "min": 60, "h": 3600]
-        // At most a day: a longer time is a typing error, or would undo a change that everyone has forgotten.
+        // The limit is one day. A longer time is probably a typo, or would roll back a change that everyone has
+        // forgotten.
         guard let number = Int(digits), let unit = units[String(argument.dropFirst(digits.count))],
             (1...86400).contains(number.multipliedReportingOverflow(by: unit).partialValue), number <= 86400
         else { return nil }
@@ -22,15 +24,16 @@ struct TimeToConfirm: ExpressibleByArgument, Sendable, Hashable {
 }
 
 struct TrialOfChange: Sendable {
-    /// The member that undoes the change.
+    /// The member that will roll back the change.
     struct Undoer: Sendable, Hashable {
         var name: MemberName
-        /// Its clock decides when the time is over, and this machine's may differ.
+        /// How far the member's clock is ahead of this host's. The member's clock determines when the deadline passes.
         var clockAhead: Duration
 
-        /// Nil: it runs Patroni or an older version, which never undoes a change, or it doesn't answer.
+        /// Returns nil if the member is unreachable, or runs Patroni or an older version that never rolls back a
+        /// change.
         init?(_ answer: WhyReport.Answer, at now: WallTime) {
-            // Versions that undo nothing have no such field.
+            // Versions without rollback support do not have this field.
             guard answer.page?.object?["last_failure"] != nil, let ahead = answer.clockAhead(of: now) else {
                 return nil
             }
@@ -49,7 +52,7 @@ struct TrialOfChange: Sendable {
         self.isLeader = isLeader
     }
 
-    /// Needs a member that undoes unconfirmed changes.
+    /// Selects a member that supports rollback, and throws if there is none.
     init(_ time: TimeToConfirm, _ view: ClusterView, _ session: ControlSession) async throws(ControlError) {
         for member in view.reachableLeaderFirst {
             guard let undoer = Undoer(await session.why(member), at: session.now) else { continue }
@@ -61,7 +64,7 @@ struct TrialOfChange: Sendable {
                 + " program: Patroni and older versions would leave the change in force")
     }
 
-    /// What is written: the new values, and beside them the old ones to return to.
+    /// Returns the configuration to write: the new values plus the information needed to roll them back.
     func marked(_ values: JSONObject, over old: JSONObject, _ now: WallTime) throws(ControlError) -> JSONObject {
         if let waiting = UnconfirmedChange(in: old) {
             throw .failed(
@@ -84,17 +87,17 @@ struct TrialOfChange: Sendable {
 }
 
 extension UnconfirmedChange {
-    /// `a change of ttl waits to be confirmed until 2026-11-21 05:00:00`.
+    /// A description such as `a change of ttl waits to be confirmed until 2026-11-21 05:00:00`.
     var described: String { "a change of \(parts.names) waits to be confirmed until \(LocalTime.stamp(until))" }
 }
 
 extension ControlSession {
-    /// Before another change, the operator is told that a part of the settings in force may be undone.
+    /// Warns the operator if some of the current settings are unconfirmed and might be rolled back.
     func remind(of values: JSONObject) {
         if let waiting = UnconfirmedChange(in: values) { terminal.complain("Note: \(waiting.described)") }
     }
 
-    /// Keeps or undoes the unconfirmed change.
+    /// Confirms or rolls back the unconfirmed change.
     func settleChange(of place: ClusterPlace, keeping: Bool) async throws(ControlError) {
         for _ in 0..<5 {
             guard let stored = try await cluster(place.scope, place.group).cluster.configuration,

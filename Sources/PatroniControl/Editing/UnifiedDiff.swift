@@ -1,8 +1,8 @@
-// The difference of two texts, as `diff -u` shows it (CTL-114).
+// Computes the difference between two texts in the format of `diff -u` (CTL-114).
 
 import PatroniSupport
 
-/// Finds the longest run of lines that both texts have, then looks left and right of it, as Python's difflib does.
+/// Finds the longest common run of lines and then recurses on both sides of it, as Python's difflib does.
 struct UnifiedDiff {
     private let old: [String]
     private let new: [String]
@@ -24,7 +24,7 @@ struct UnifiedDiff {
         var count: Int
     }
 
-    /// A stretch of both texts that is equal or not.
+    /// A pair of line ranges that are either equal or different.
     private struct Piece {
         var isEqual: Bool
         var old: Range<Int>
@@ -82,7 +82,7 @@ struct UnifiedDiff {
         return result
     }
 
-    /// Changes with three lines around them; changes near each other share a group.
+    /// Groups the changes into hunks with `context` lines around them. Nearby changes share a hunk.
     private func groups(context: Int = 3) -> [[Piece]] {
         var result: [[Piece]] = []
         var group: [Piece] = []
@@ -110,7 +110,7 @@ struct UnifiedDiff {
         return result
     }
 
-    /// Lines without line breaks; none when the texts are equal.
+    /// Returns the lines of the diff without line breaks. The result is empty if the texts are equal.
     func text() -> [String] {
         var result: [String] = []
         for group in groups() {
@@ -130,7 +130,7 @@ struct UnifiedDiff {
         return result
     }
 
-    /// First line and number of lines; the number is left out when it is one.
+    /// Formats a hunk range as its first line and its line count. A count of one is omitted.
     private static func place(_ range: Range<Int>) -> String {
         switch range.count {
         case 1: "\(range.lowerBound + 1)"

@@ -1,4 +1,4 @@
-// The cluster as it is now: the store and every member are asked.
+// Builds a ``LiveCluster`` by reading the DCS and querying every member.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -13,7 +13,7 @@ extension ControlSession {
         return try live(view.cluster, reports, scope, group)
     }
 
-    /// From what the members have answered already.
+    /// Builds the live cluster from responses that have already been collected.
     func live(in facts: ClusterFacts, _ group: Int?) throws(ControlError) -> LiveCluster {
         let reports = facts.answers.compactMapValues { $0.page.flatMap(MemberReport.init(statusPage:)) }
         return try live(facts.cluster, reports, facts.scope, group)
@@ -23,7 +23,7 @@ extension ControlSession {
         _ cluster: Cluster, _ reports: [MemberName: MemberReport], _ scope: String, _ group: Int?
     ) throws(ControlError) -> LiveCluster {
         let settings = cluster.settings
-        // A Consul session can end at any time between half its TTL and the whole.
+        // A Consul session can expire at any time between half of its TTL and the full TTL.
         let shortest = try store(scope, group).kind == "consul" ? settings.ttl / 2 : settings.ttl
         return LiveCluster(
             cluster: cluster, settings: settings, wallTime: now, reports: reports, shortestLease: shortest)

@@ -1,4 +1,5 @@
-// `ready`: may any one member be lost? For CI and alerts: 0 yes, 1 no, 3 unknown. Patroni has no such command.
+// The `ready` command, which checks whether the cluster can tolerate the failure of any single member. For CI and
+// alerts, it exits with 0 for yes, 1 for no and 3 for unknown. Patroni has no such command.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -6,7 +7,7 @@ import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniSupport
 
-/// `--allow-downtime`, `--allow-loss`.
+/// The `--allow-downtime` and `--allow-loss` options.
 struct AllowanceOptions: ParsableArguments {
     @Option(
         name: .customLong("allow-downtime"),
@@ -48,7 +49,7 @@ struct ReadyCommand: ControlCommand {
     @Option(name: [.customLong("format"), .customShort("f")], help: "Output format")
     var format = OutputFormat.pretty
 
-    /// An unreadable store says nothing about the cluster's health, so the answer is "unknown".
+    /// A failure of the command implies nothing about the cluster's health, so it is reported as "unknown".
     var failureCode: Int32 { Self.unknown }
     static let unknown: Int32 = 3
 

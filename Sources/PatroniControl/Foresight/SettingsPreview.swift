@@ -1,5 +1,5 @@
-// `what-if apply FILE`: which settings would change, what would happen at once, and what the next failure would cost with
-// them.
+// Implements `what-if apply FILE`, which shows the settings that would change, their immediate effects, and the cost of
+// the next failure.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -20,10 +20,10 @@ struct SettingsPreview {
     }
 
     let changes: [Change]
-    /// What members would do at once.
+    /// The actions that members would take immediately.
     let atOnce: [String]
     let doubts: [String]
-    /// Each event's forecast with the present settings and with the new ones.
+    /// The forecast for each event with the current settings and with the new ones.
     let events: [(now: Forecast, then: Forecast)]
 
     init(_ live: LiveCluster, from old: JSONObject, to new: JSONObject) {
@@ -46,7 +46,8 @@ struct SettingsPreview {
         Dictionary(table.leaves.map { ($0.path, $0.value) }) { $1 }
     }
 
-    /// Only parameters that must be equal on all members; for others `patronictl list` shows a pending restart afterwards.
+    /// Whether the setting is known to require a restart. Only parameters that must be equal on all members are
+    /// recognized. For others, `patronictl list` shows a pending restart afterwards.
     private static func needsRestart(_ path: String) -> Bool {
         let section = "postgresql.parameters."
         guard path.hasPrefix(section) else { return false }

@@ -1,4 +1,5 @@
-// `what-if`: forecasts an event by the members' own rules, for the cluster as it is now. Patroni has no such command.
+// The `what-if` command, which forecasts an event by applying the members' rules to the current cluster. Patroni has no
+// such command.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -58,11 +59,11 @@ struct WhatIfCommand: ControlCommand {
     }
 }
 
-/// One forecast; or two, when the result depends on members that can't be asked.
+/// The forecast for an event, plus an alternative if the result depends on unreachable members.
 struct WhatIfAnswer: Sendable {
     var forecast: Forecast
     var silent: [MemberName]
-    /// The forecast if the silent members were as the store describes them; nil: that makes no difference.
+    /// The forecast if the unreachable members are in the state that the DCS shows, or nil if that makes no difference.
     var ifTheyLive: Forecast?
 
     init(_ event: WhatIf, _ live: LiveCluster) {

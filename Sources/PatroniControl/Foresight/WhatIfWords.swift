@@ -1,4 +1,4 @@
-// Parses what an operator types behind `what-if`.
+// Parses the arguments of `what-if`.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -6,7 +6,7 @@ import PatroniDiagnostics
 struct WhatIfWords: Equatable {
     enum Question: Equatable {
         case event(WhatIf)
-        /// A file with changes of the dynamic configuration.
+        /// A file with changes to the dynamic configuration.
         case apply(String)
     }
 
@@ -21,9 +21,9 @@ struct WhatIfWords: Equatable {
         apply FILE            the dynamic configuration is changed as by edit-config --apply
         """
 
-    /// The cluster's name may stand in front. Nil: the words have none of the known forms.
+    /// Parses the arguments, which can start with the cluster name. Returns nil if they match no known form.
     init?(_ typed: [String]) {
-        // The whole question may be quoted as one argument.
+        // The whole query can be quoted as one argument.
         let words = typed.count == 1 ? typed[0].split(separator: " ").map(String.init) : typed
         guard let (length, question) = Self.question(words), words.count <= length + 1 else { return nil }
         self.question = question

@@ -6,9 +6,9 @@ import PatroniPlatform
 import PatroniSupport
 import PatroniWALRecovery
 
-/// Holds at most one network read and one statement in memory.
+/// Writes the output incrementally, with at most one network read and one statement in memory.
 struct LossExport {
-    /// The decoder sends a line about once a second.
+    /// How long to wait for data. The decoder normally sends a line about once a second.
     private static let idleTimeout: Duration = .seconds(120)
 
     private let session: ControlSession
@@ -25,10 +25,12 @@ struct LossExport {
 
     mutating func finish() { write(renderer.finish(gaps: gaps)) }
 
-    /// - Parameter streams: False for a member of an earlier version.
+    /// Writes the transactions of one tail. `streams` is false for a member of an earlier version that does not support
+    /// streaming.
     mutating func add(_ tail: LostTail, of member: Member, streams: Bool) async {
         write(renderer.begin(tail))
-        // A replica can have received transactions that the promoted replica had not. They must not be replayed twice.
+        // A replica can have received transactions that the promoted replica had not, so two members can have the same
+        // ones. They must not be replayed twice.
         if written.contains(where: { $0.isWhole && $0.tail.contains(tail) }) { return write(renderer.endTail()) }
         var state = TailState(duplicateOf: written.first { $0.tail.overlaps(tail) }?.tail.member)
         var failure: String?
@@ -75,7 +77,7 @@ struct LossExport {
         return renderer.render(event)
     }
 
-    /// Returns the reason if the stream did not reach its end.
+    /// Streams the tail's transactions. Returns an error message if the stream ended early.
     private mutating func stream(
         _ tail: LostTail, of member: Member, _ state: inout TailState
     ) async throws(HTTPFailure) -> String? {
@@ -83,7 +85,7 @@ struct LossExport {
         var parser = LossEventParser()
         var message: [UInt8] = []
         let time = session.time
-        // Time that is spent writing, for example to a pager, does not count as silence.
+        // Time spent writing, for example to a pager, does not count towards the idle timeout.
         func startTimer() -> Task<Void, Never> {
             Task {
                 await time.sleep(until: time.now + Self.idleTimeout)

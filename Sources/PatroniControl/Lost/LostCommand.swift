@@ -1,4 +1,5 @@
-// `lost`: transactions that a change of leader has cost, from the members that had them. Patroni has no such command.
+// The `lost` command, which fetches the transactions lost in failovers from the members that had them. Patroni has no
+// such command.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -116,7 +117,7 @@ extension ControlSession {
                 let page = answer.json
                 let tails = page?["lost"]?.array?.compactMap { LostTail(json: $0) }
                 guard let tails, tails.count == page?["lost"]?.array?.count else {
-                    // Other programs take the path for a health check, and respond with their status.
+                    // Patroni and older versions treat the path as a health check and respond with their status.
                     let isHealthCheck = answer.isSuccess || answer.status == 503
                     let why = isHealthCheck ? "it runs another program, or an older version" : "status \(answer.status)"
                     report.add(.complaint("\(member.name) can't tell: \(why)"))

@@ -1,17 +1,18 @@
-// Combines the members' records of lost transactions, and finds what they leave unknown.
+// Combines the members' records of lost transactions and identifies the gaps in them.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The members' answers, combined into one report.
+/// The members' responses, combined into one report.
 struct LostReport {
     var history: [TimelineHistory.Row]
-    /// Records of earlier failovers might have been removed, so they are not expected. The last failover always is.
+    /// Records are expected only for failovers since this time, because older ones might have been removed. A record of
+    /// the last failover is always expected.
     var expectedSince = WallTime(microseconds: 0)
-    /// The report covers only this member.
+    /// If set, the report covers only this member.
     var member: String?
-    /// The report covers only the failover that ended this timeline.
+    /// If set, the report covers only the failover that ended this timeline.
     var timeline: Timeline?
     private(set) var tails: [LostTail] = []
     private(set) var answers = 0
@@ -51,7 +52,7 @@ struct LostReport {
         return text + notes.map { $0.escapedForDisplay + "\n" }.joined()
     }
 
-    /// `separator`: between two tables of one cell.
+    /// Builds the output table. `separator` joins the names of database tables within one cell.
     private func table(_ zone: (WallTime) -> Int, _ separator: String) -> OutputTable {
         let nothing = gaps.isEmpty ? "nothing was lost" : "none found on this member"
         func time(_ time: WallTime?) -> JSON {
@@ -74,7 +75,7 @@ struct LostReport {
             })
     }
 
-    /// A line for each table: `app: public.orders +3 ~1 -2`.
+    /// Returns one line per table, such as `app: public.orders +3 ~1 -2`.
     private static func tables(_ tail: LostTail, nothing: String) -> [String] {
         guard let loss = tail.loss else { return [] }
         if loss.isNothing { return [nothing] }
@@ -104,7 +105,7 @@ struct LostReport {
         return unread + trimmedHistory + history.indices.compactMap(unexplainedFailover) + complaints
     }
 
-    /// `max_timelines_history` can remove failovers that are recent enough to be expected.
+    /// Reports a gap if `max_timelines_history` might have removed failovers that are recent enough to be expected.
     private var trimmedHistory: [String] {
         guard timeline == nil, member == nil, let first = history.first, first.timeline > Timeline(1),
             let time = first.time.flatMap({ JSON.string($0).wallTime }), time >= expectedSince
@@ -112,7 +113,8 @@ struct LostReport {
         return ["The history in the DCS begins with timeline \(first.timeline), so earlier failovers were not checked."]
     }
 
-    /// Only the primary of a timeline knows where it really ended.
+    /// Reports a gap if the primary of an ended timeline has no record for it. Only that member can determine where its
+    /// WAL really ended.
     private func unexplainedFailover(_ index: Int) -> String? {
         let (row, previous) = (history[index], index == 0 ? nil : history[index - 1])
         let primary = previous?.newLeader

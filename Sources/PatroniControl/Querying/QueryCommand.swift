@@ -1,4 +1,4 @@
-// `query`: SQL on a member that is chosen by its name or its role (CTL-028 to CTL-032).
+// The `query` command, which runs SQL on a member selected by name or role (CTL-028 to CTL-032).
 
 import ArgumentParser
 import Logging
@@ -71,13 +71,14 @@ struct QueryCommand: ControlCommand {
         }
     }
 
-    /// What there is to print: rows, or why there are none.
+    /// The rows to print, or the reason why there are none.
     private enum Answer: Sendable {
         case rows(SQLResult)
         case nothing(String)
     }
 
-    /// The answer of the first candidate that accepts the login and has the wanted role, and the errors of those before it.
+    /// Runs the statements on the first candidate that accepts the connection and has the requested role. Also returns
+    /// the errors from earlier candidates.
     private func ask(
         _ view: ClusterView, _ statements: String, _ login: ConnectionString
     ) async -> (Answer, complaints: [String]) {
@@ -119,7 +120,7 @@ struct QueryCommand: ControlCommand {
             table = OutputTable(
                 columns: ["time", "message"], rows: [[.string(LocalTime.stamp(session.now)), .string(reason)]])
         }
-        // A statement without a result.
+        // The statement has no result set.
         if table.columns.isEmpty { return }
         switch OutputFormat(rawValue: format) {
         case .pretty: session.terminal.write(table.prettyText(right: []))
@@ -127,22 +128,23 @@ struct QueryCommand: ControlCommand {
             let lines = (hasNames ? [table.columns] : []) + table.rows.map { $0.map(\.pythonText) }
             for line in lines { session.terminal.echo(line.joined(separator: delimiter)) }
         case let format?: session.terminal.write(table.machineText(format, leavesOutEmpty: false))
-        // Patroni prints nothing then (CTL-120).
+        // Patroni also prints nothing for an unknown format (CTL-120).
         case nil: session.logger.warning("--format \(format): there is no such format, nothing is shown")
         }
     }
 }
 
 extension RoleChoice {
-    /// The store's role may be out of date, so the server is asked. The leader is taken as the store names it.
+    /// Whether a server in this recovery state has the role. The server is checked because the role in the DCS can be
+    /// stale. For `leader`, the DCS is trusted.
     fileprivate func suits(isStandby: Bool) -> Bool {
         self == .any || self == .leader || isStandby == (self != .primary)
     }
 }
 
 extension SQLConnection {
-    /// Returns whether the server is a standby. The user's statements keep the configured session parameters, except
-    /// that a standby, which rejects serializable transactions, uses repeatable read.
+    /// Returns whether the server is a replica. The user's statements keep the configured session parameters, except
+    /// that a replica uses repeatable read instead of serializable, which it would reject.
     fileprivate nonisolated func prepareSession() async throws(SQLError) -> Bool {
         let isolation = try await executeClientScript("SHOW default_transaction_isolation").rows.first?[0]
         let isSerializable = isolation == "serializable"

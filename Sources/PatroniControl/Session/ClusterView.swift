@@ -1,26 +1,26 @@
-// What a command sees of a cluster, or of a Citus cluster with several groups.
+// A command's view of a cluster, or of several groups of a Citus cluster.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The cluster, or the group of a Citus cluster, whose keys a store reads and writes.
+/// Identifies the cluster, or the Citus group, whose keys a DCS client reads and writes.
 struct ClusterPlace: Hashable {
     var scope: String
     var group: Int?
 }
 
-/// A cluster as it was read, with its name and settings.
+/// A snapshot of a cluster, with its name and settings.
 struct ClusterView: Sendable {
     enum Part: Sendable {
         /// A cluster without Citus groups.
         case undivided
         /// One group of a Citus cluster.
         case group(Int)
-        /// The coordinator's group, and all workers' beside it (CTL-015).
+        /// The coordinator's group together with all worker groups (CTL-015).
         case all(workers: [Int: Cluster])
 
-        /// The group's number, when the view is of a single one.
+        /// The group number, if the view covers a single group.
         var group: Int? { if case .group(let number) = self { number } else { nil } }
     }
 
@@ -33,7 +33,7 @@ struct ClusterView: Sendable {
 
     var isCitus: Bool { if case .undivided = part { false } else { true } }
 
-    /// Every group in view by its number, the coordinator first.
+    /// All groups in the view, ordered by number with the coordinator first.
     var groups: [(number: Int, cluster: Cluster)] {
         switch part {
         case .undivided: [(CitusGroup.coordinator, cluster)]

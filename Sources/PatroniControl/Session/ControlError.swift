@@ -1,17 +1,17 @@
-// How a command can fail, and which exit code that means (CTL-012).
+// The errors that end a command, and their exit codes (CTL-012).
 
 /// Why a command stopped.
 enum ControlError: Error, Hashable, Sendable {
-    /// Shown as `Error: …`, exit code 1.
+    /// The command failed. It prints `Error: …` and exits with 1.
     case failed(String)
-    /// The operator ended a prompt: `Aborted!`, exit code 1.
+    /// The operator cancelled a prompt. The command prints `Aborted!` and exits with 1.
     case aborted
-    /// The command line is wrong, exit code 2.
+    /// The command line is invalid. The command exits with 2.
     case usage(String)
-    /// Not a failure: the answer has been printed, and scripts read it from the exit code.
+    /// The result has already been printed, and this exit code reports it to scripts.
     case answered(Int32)
 
-    /// `failure`: the exit code of a command that failed.
+    /// Returns the exit code. `failure` is the code to use for a failed or aborted command.
     func exitCode(failure: Int32) -> Int32 {
         switch self {
         case .failed, .aborted: failure
@@ -20,7 +20,7 @@ enum ControlError: Error, Hashable, Sendable {
         }
     }
 
-    /// Nil: everything has been printed.
+    /// The message to print, or nil if everything has already been printed.
     var message: String? {
         switch self {
         case .answered: nil

@@ -1,11 +1,11 @@
-// What commands share for output and logins.
+// Helpers that commands share for printing results and collecting credentials.
 
 import PatroniConfiguration
 import PatroniPostgres
 import PatroniSupport
 
 extension ControlSession {
-    /// A text for people, or one document for programs.
+    /// Prints either the text or the JSON value, depending on `format`.
     func show(_ text: String, _ json: JSON, _ format: OutputFormat) {
         switch format {
         case .pretty, .tsv: terminal.write(text.printableLines)
@@ -18,7 +18,8 @@ extension ControlSession {
         show(lines.map { $0 + "\n" }.joined(), .object(json), format)
     }
 
-    /// The login as libpq's settings. libpq finds missing ones by itself.
+    /// Returns the user, database and password as libpq connection parameters. libpq supplies defaults for missing
+    /// ones.
     func databaseLogin(
         _ user: String?, _ database: String?, asksPassword: Bool
     ) async throws(ControlError) -> ConnectionString {

@@ -1,4 +1,4 @@
-// What every command works with: the operator, the store, the members.
+// The resources that every command uses: the terminal, the DCS and the members' REST APIs.
 
 import Logging
 import PatroniClusterModel
@@ -11,7 +11,7 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// One run of patronictl.
+/// The state of one patronictl invocation.
 final class ControlSession: Sendable {
     let terminal: any Terminal
     let configuration: ControlConfiguration
@@ -34,16 +34,16 @@ final class ControlSession: Sendable {
 
     func deadline(_ limit: Duration = .seconds(10)) -> Moment { time.now + limit }
 
-    /// The cluster a command is about when none is named (CTL-013).
+    /// Returns the given cluster name, or the configured scope if none is given (CTL-013).
     func scope(_ named: String?) throws(ControlError) -> String {
         if let name = named ?? configuration.scope { return name }
         throw .failed("No cluster name was given and the configuration has no scope")
     }
 
-    /// `group` as it was given, or the one that the configuration belongs to: for commands to a single group (CTL-016).
+    /// Returns the `--group` value or else the configured group, for commands that act on a single group (CTL-016).
     func group(_ option: GroupOption) -> Int? { option.number ?? configuration.citus?.group }
 
-    /// In a Citus cluster the coordinator's store is the default.
+    /// Returns the DCS client for a cluster or group. In a Citus cluster, the default group is the coordinator.
     func store(_ scope: String, _ group: Int?) throws(ControlError) -> any ConfigurationStore {
         let place = ClusterPlace(scope: scope, group: group ?? configuration.citus.map { _ in CitusGroup.coordinator })
         if let store = stores.withLock({ $0[place] }) { return store }
@@ -66,7 +66,7 @@ final class ControlSession: Sendable {
         return store
     }
 
-    /// Without a group all groups, if the configuration is that of a Citus cluster (CTL-015).
+    /// Reads a cluster. If no group is given and the configuration is for Citus, it reads all groups (CTL-015).
     func cluster(_ scope: String, _ group: Int?) async throws(ControlError) -> ClusterView {
         if group == nil, configuration.citus != nil { return try await allGroups(scope) }
         let store = try store(scope, group)
@@ -93,7 +93,7 @@ final class ControlSession: Sendable {
         }
     }
 
-    /// One request to a member's REST API.
+    /// Sends one request to a member's REST API.
     func send(
         _ method: HTTPRequest.Method, _ endpoint: String, to member: Member, body: JSONObject? = nil,
         within limit: Duration = .seconds(30)
@@ -101,7 +101,7 @@ final class ControlSession: Sendable {
         try await memberClient().send(method, to: member, endpoint, body: body, by: deadline(limit))
     }
 
-    /// A `GET` whose body is read as it arrives.
+    /// Sends a `GET` request whose body is read as it arrives.
     func stream(_ endpoint: String, from member: Member) async throws(HTTPFailure) -> HTTPStream {
         try await memberClient().stream(endpoint, from: member, headBy: deadline(.seconds(60)))
     }
@@ -113,7 +113,7 @@ final class ControlSession: Sendable {
         return made
     }
 
-    /// As ``send(_:_:to:body:within:)``, but a missing answer ends the command.
+    /// Like ``send(_:_:to:body:within:)``, but fails the command if the member does not respond.
     func demand(
         _ method: HTTPRequest.Method, _ endpoint: String, to member: Member, body: JSONObject? = nil,
         within limit: Duration = .seconds(30)
@@ -125,12 +125,13 @@ final class ControlSession: Sendable {
         }
     }
 
-    /// What a member answers to a `GET`, whatever the status; nil when it gives no answer, or no JSON.
+    /// Returns the JSON body of a `GET` request, regardless of the status. Returns nil if there is no response or it is
+    /// not JSON.
     func page(_ endpoint: String, of member: Member, within limit: Duration) async -> JSON? {
         (try? await send(.get, endpoint, to: member, within: limit))?.json
     }
 
-    /// Runs the command, and closes the stores and connections that it has opened.
+    /// Runs the command, and then closes the DCS clients and connections that it opened.
     func run(_ command: any ControlCommand) async throws(ControlError) {
         let result = await Result.of { () async throws(ControlError) in try await command.execute(self) }
         await close()

@@ -1,4 +1,4 @@
-// Times in the operator's time zone.
+// Formats and parses times in the operator's time zone.
 
 import Glibc
 import PatroniPlatform
@@ -6,7 +6,7 @@ import PatroniSupport
 
 enum LocalTime {
 
-    /// `2026-11-21 05:00:00`, with `digits` digits of the second's fraction.
+    /// Formats a time as `2026-11-21 05:00:00`, with `digits` fractional digits.
     static func stamp(_ time: WallTime, digits: Int = 0) -> String {
         let parts = time.parts(offset: LocalTimeZone.offset(at: time))
         let day = "\(parts.year.padded(4))-\(parts.month.padded(2))-\(parts.day.padded(2))"
@@ -14,17 +14,17 @@ enum LocalTime {
         return digits == 0 ? "\(day) \(clock)" : "\(day) \(clock).\(parts.microsecond.padded(6).prefix(digits))"
     }
 
-    /// `05:00:00`.
+    /// Formats the time of day as `05:00:00`.
     static func clock(_ time: WallTime) -> String { String(stamp(time).suffix(8)) }
 
-    /// `2026-11-21T06:00`, an hour from now: an example for a schedule.
+    /// Returns the time one hour from now as an example for prompts, such as `2026-11-21T06:00`.
     static func example(after now: WallTime) -> String {
         let later = now + .seconds(3600)
         return stamp(later).prefix(16).split(separator: " ").joined(separator: "T")
     }
 
-    /// A schedule as the operator typed it (CTL-104). Nil means now; a time without a zone is in this machine's zone; a
-    /// time without a day is today's.
+    /// Parses a schedule that the operator entered (CTL-104), and returns nil for "now". The time zone defaults to this
+    /// host's, and the date defaults to today.
     static func schedule(_ text: String?, now: WallTime) throws(ControlError) -> ScheduledTime? {
         guard let text, !text.isEmpty, text != "now" else { return nil }
         let today = now.parts(offset: LocalTimeZone.offset(at: now))
@@ -32,7 +32,7 @@ enum LocalTime {
             if found.hasZone { return ScheduledTime(WallTime(found.parts), offset: found.parts.offset) }
             return here(found.parts).schedule
         }
-        // `date` prints the zone's abbreviation, which is only valid here and for a part of the year.
+        // `date` prints a zone abbreviation, which is accepted only if it is the local one for that time of year.
         let words = text.split(separator: " ")
         for name in words where name.allSatisfy(\.isLetter) {
             let rest = words.filter { $0 != name }.joined(separator: " ")
@@ -44,7 +44,7 @@ enum LocalTime {
             "Unable to parse scheduled timestamp (\(text)). It should be in an unambiguous format (e.g. ISO 8601)")
     }
 
-    /// The moment when this machine's local time shows `parts`, and its zone's name then.
+    /// Interprets `parts` as local time, and returns that instant and the zone abbreviation in effect.
     private static func here(_ parts: CalendarParts) -> (schedule: ScheduledTime, zone: String) {
         var fields = tm()
         fields.tm_year = Int32(parts.year - 1900)

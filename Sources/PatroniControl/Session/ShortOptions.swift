@@ -1,11 +1,11 @@
-// Short options as Patroni's patronictl takes them: joined to each other and to their value (`-tW`, `-fjson`,
-// `-c/etc/patroni.yml`).
+// Supports combined short options and attached values as Patroni's patronictl does, such as `-tW`, `-fjson` and
+// `-c/etc/patroni.yml`.
 
 import ArgumentParser
 import PatroniPlatform
 
-/// Separates joined letters before ArgumentParser sees them: it would look for the program's own options among a command's
-/// letters, and find `-c` in `-rreplica`.
+/// Splits combined options before ArgumentParser sees them. It would otherwise search a subcommand's letters for global
+/// options, and find `-c` in `-rreplica`.
 enum ShortOptions {
     static func separated(_ arguments: [String]) -> [String] {
         OptionNames.separatingEmptyValues(separatingLetters(arguments), helpDump: Patronictl._dumpHelp())
@@ -18,8 +18,8 @@ enum ShortOptions {
         return named(apart(arguments, valued), valued)
     }
 
-    /// Letters that both the program and a command have, with the command's long names for them. ArgumentParser would give them
-    /// to the program.
+    /// The short options that are both global and defined by a subcommand, mapped to the subcommand's long names.
+    /// ArgumentParser would treat them as global.
     private static let sharedLetters: [String: [String: String]] = ["query": ["-c": "--command", "-d": "--dbname"]]
 
     private static func named(_ arguments: [String], _ valued: Set<String>) -> [String] {
@@ -44,7 +44,7 @@ enum ShortOptions {
         var result: [String] = []
         for (index, argument) in arguments.enumerated() {
             if argument == "--" { return result + arguments[index...] }
-            // The word behind such an option is its value, even if it looks like an option.
+            // The argument after an option that takes a value is that value, even if it looks like an option.
             if isJoined(argument), index == 0 || !valued.contains(arguments[index - 1]) {
                 result += separated(argument, valued)
             } else {
@@ -54,7 +54,7 @@ enum ShortOptions {
         return result
     }
 
-    /// One dash and more than one letter.
+    /// Whether the argument is a single dash followed by more than one character.
     private static func isJoined(_ argument: String) -> Bool {
         let letters = argument.dropFirst()
         return argument.hasPrefix("-") && letters.count > 1 && letters.first?.isLetter == true

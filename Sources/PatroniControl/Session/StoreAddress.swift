@@ -1,4 +1,4 @@
-// `--dcs-url`: the store named on the command line (CTL-006 to CTL-008).
+// Parses the `--dcs-url` option (CTL-006 to CTL-008).
 
 import PatroniSupport
 
@@ -7,7 +7,8 @@ enum StoreAddress {
         ("zookeeper", 2181), ("exhibitor", 8181), ("consul", 8500), ("etcd", 2379), ("etcd3", 2379),
     ]
 
-    /// `tree` with its stores replaced by the one that `url` names: `[scheme://]host[:port][/namespace]`.
+    /// Returns `tree` with its DCS sections replaced by the one in `url`, which has the form
+    /// `[scheme://]host[:port][/namespace]`.
     static func apply(_ url: String, to tree: JSONObject) throws(ControlError) -> JSONObject {
         var rest = Substring(url)
         var scheme: String?

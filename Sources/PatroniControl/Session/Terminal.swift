@@ -1,11 +1,11 @@
-// The operator's terminal: output, questions and answers.
+// Terminal output and prompts.
 
 import Glibc
 import PatroniPlatform
 import Synchronization
 import SystemPackage
 
-/// Where commands print and ask. Standard input need not be a terminal.
+/// The input and output of a command. Standard input does not have to be a terminal.
 protocol Terminal: Sendable {
     /// Prints the text as it is, without a line break.
     func write(_ text: String)
@@ -13,15 +13,15 @@ protocol Terminal: Sendable {
     func show(table: String)
     /// Prints a line to standard error.
     func complain(_ text: String)
-    /// The next line without its end; nil when there is no more.
+    /// Reads the next line without its line ending. Returns nil at the end of the input.
     func readLine() async -> String?
-    /// The next line, not echoed while it is typed.
+    /// Reads the next line without echoing it.
     func readSecret() async -> String?
-    /// Standard output is a screen.
+    /// Whether standard output is a terminal.
     var isScreen: Bool { get }
-    /// Standard input and output are both terminals, so a person can respond to a prompt.
+    /// Whether standard input and output are both terminals, so that a person can respond to a prompt.
     var isInteractive: Bool { get }
-    /// Some output was lost, for example because the disk is full or the pipe was closed.
+    /// Whether some output was lost, for example because the disk is full or the pipe was closed.
     var hasFailedToWrite: Bool { get }
 }
 
@@ -35,7 +35,7 @@ extension Terminal {
         if isScreen { write("\u{1B}[2J\u{1B}[1;1H") }
     }
 
-    /// Asks until there is an answer; an empty one means the default.
+    /// Prompts until there is an answer. An empty answer selects the default.
     func prompt(_ question: String, default fallback: String? = nil) async throws(ControlError) -> String {
         while true {
             write(question + (fallback.map { " [\($0)]" } ?? "") + ": ")
@@ -45,7 +45,7 @@ extension Terminal {
         }
     }
 
-    /// Yes or no; an empty answer means no.
+    /// Prompts for yes or no. An empty answer means no.
     func confirm(_ question: String) async throws(ControlError) -> Bool {
         while true {
             write(question + " [y/N]: ")
@@ -58,7 +58,7 @@ extension Terminal {
         }
     }
 
-    /// Ends the command with `refusal` unless the operator answers yes.
+    /// Fails the command with the message `refusal` unless the operator answers yes.
     func require(_ question: String, else refusal: String) async throws(ControlError) {
         if try await !confirm(question) { throw .failed(refusal) }
     }

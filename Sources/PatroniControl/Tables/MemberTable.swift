@@ -1,10 +1,10 @@
-// The members of a cluster as `list` and `topology` show them (CTL-077 to CTL-093).
+// Renders the member table of `list` and `topology` (CTL-077 to CTL-093).
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// A pure function from what the store says to what is printed.
+/// Converts a cluster view to text, without side effects.
 struct MemberTable {
     enum Shape: Equatable {
         case list(OutputFormat)
@@ -17,7 +17,7 @@ struct MemberTable {
     var isExtended = false
     var shape = Shape.list(.pretty)
 
-    /// The whole output, with line breaks.
+    /// Returns the complete output, including line breaks.
     func text() -> String {
         let pages = view.groups.map { group in
             (group: group.number, page: ClusterPage(cluster: group.cluster, settings: group.cluster.settings))
@@ -42,13 +42,13 @@ struct MemberTable {
         }
     }
 
-    // MARK: columns
+    // MARK: Columns
 
     private static let columns = [
         "Cluster", "Member", "Host", "Role", "State", "TL", "Receive LSN", "Receive Lag", "Replay LSN", "Replay Lag",
     ]
 
-    /// Columns that are shown when asked for, or when a member has a value for them (CTL-078).
+    /// Returns the optional columns, which are shown with `--extended` or if a member has a value for them (CTL-078).
     private func extraColumns(_ rows: [ClusterPage.Row]) -> [String] {
         let withHost = rows.filter { $0.endpoint != nil }
         let all: [(String, Bool)] = [
@@ -57,12 +57,13 @@ struct MemberTable {
             ("Scheduled restart", withHost.contains { $0.scheduledRestart?.isEmpty == false }),
             ("Tags", withHost.contains { !$0.tags.isEmpty }),
         ]
-        // Patroni has no such column; it appears when members of this program are in the cluster.
+        // Patroni has no such column. It appears only if the cluster has patroni-swift members.
         let own = isExtended && rows.contains { $0.guards != nil } ? ["Guards"] : []
         return all.filter { isExtended || $0.1 }.map(\.0) + own
     }
 
-    /// Hosts alone identify members only when all listen on 5432 and no two share a host (CTL-084).
+    /// Whether ports must be shown. Host names are enough only if all members use port 5432 and no two share a host
+    /// (CTL-084).
     private func needsPorts(_ rows: [ClusterPage.Row]) -> Bool {
         let endpoints = rows.compactMap(\.endpoint)
         return endpoints.contains { $0.port != 5432 } || Set(endpoints.map(\.host)).count < endpoints.count
@@ -76,7 +77,7 @@ struct MemberTable {
         ] + positions(row)
     }
 
-    /// Received and replayed positions with their lag. Old members report one position only (CTL-087).
+    /// Returns the received and replayed LSNs with their lag. Old members report only one LSN (CTL-087).
     private func positions(_ row: ClusterPage.Row) -> [JSON] {
         guard let progress = row.progress else { return ["", "", "", ""] }
         var received = progress.received
@@ -130,11 +131,11 @@ struct MemberTable {
         }
     }
 
-    // MARK: for people
+    // MARK: Human-readable output
 
     private func pretty(_ table: OutputTable) -> String {
         var table = table
-        // The table's title has these columns' values.
+        // Drop the leading columns whose values are already in the title.
         let told = view.part.group == nil ? 1 : 2
         table.columns = table.columns.dropFirst(told).map { $0.hasSuffix(" Lag") ? "Lag" : $0 }
         table.rows = table.rows.map { Array($0.dropFirst(told)) }
@@ -180,16 +181,16 @@ struct MemberTable {
 }
 
 extension ClusterPage.Role {
-    /// `sync_standby` as `Sync Standby`.
+    /// The role in title case, such as `Sync Standby` for `sync_standby`.
     fileprivate var title: String {
         rawValue.split(separator: "_").map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined(separator: " ")
     }
 }
 
-/// The tree of replication (CTL-092).
+/// Arranges the members as a replication tree (CTL-092).
 enum Topology {
-    /// The leader first, each replica under the member it replicates from, with names that draw the tree. Members that
-    /// replicate in a circle are not shown.
+    /// Returns the leader first and each replica below its upstream, with names indented to draw the tree. Members in a
+    /// replication cycle are omitted.
     static func sorted(_ rows: [ClusterPage.Row]) -> [(String, ClusterPage.Row)] {
         let leader = rows.first { $0.isLeading }
         let replicas = rows.filter { !$0.isLeading }

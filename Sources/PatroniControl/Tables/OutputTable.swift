@@ -1,10 +1,10 @@
-// One table in the format that was asked for (CTL-094 to CTL-097).
+// Renders a table in the requested output format (CTL-094 to CTL-097).
 
 import ArgumentParser
 import PatroniConfiguration
 import PatroniSupport
 
-/// `--format`.
+/// The values of the `--format` option.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument, Sendable {
     case pretty, tsv, json, yaml, yml
 }
@@ -12,14 +12,15 @@ enum OutputFormat: String, CaseIterable, ExpressibleByArgument, Sendable {
 /// Rows of values under named columns.
 struct OutputTable {
     var columns: [String]
-    /// A missing value is the empty text.
+    /// The rows. A missing value is an empty string.
     var rows: [[JSON]]
 
     private var objects: [JSONObject] {
         rows.map { row in JSONObject(zip(columns, row).map { ($0, $1) }) }
     }
 
-    /// The table as text that ends with a line break. `leavesOutEmpty` drops empty texts from json and yaml.
+    /// Returns the table in a machine-readable format, ending with a line break. `omittingEmpty` drops empty strings
+    /// from JSON and YAML.
     func machineText(_ format: OutputFormat, leavesOutEmpty: Bool) -> String {
         let shown = objects.map { object in
             JSON.object(
@@ -34,7 +35,7 @@ struct OutputTable {
         }
     }
 
-    /// A table for people; `right` names the right-aligned columns.
+    /// Returns the table in human-readable form. `right` names the right-aligned columns.
     func prettyText(title: String = "", right: Set<String>) -> String {
         TextTable(
             title: title, columns: columns.map { ($0, right.contains($0) ? .right : .left) },

@@ -1,9 +1,9 @@
-// How many columns a text takes on a screen, and how it is made to fit.
+// Measures the display width of text, and truncates, pads or wraps text to fit.
 
 extension StringProtocol {
     var columns: Int { unicodeScalars.reduce(0) { $0 + $1.columns } }
 
-    /// The text, cut to `width`; a tilde at the end marks the cut.
+    /// Truncates the text to `width` and marks the cut with a tilde.
     func fitted(_ width: Int) -> String {
         if columns <= width { return String(self) }
         var (out, room) = (String.UnicodeScalarView(), width - 1)
@@ -15,13 +15,13 @@ extension StringProtocol {
         return width > 0 ? String(out) + "~" : ""
     }
 
-    /// The text, cut or filled with blanks to exactly `width`.
+    /// Truncates the text or pads it with spaces to exactly `width`.
     func padded(_ width: Int) -> String {
         let text = fitted(width)
         return text + String(repeating: " ", count: Swift.max(0, width - text.columns))
     }
 
-    /// The text in lines of at most `width`, broken between words where that is possible.
+    /// Wraps the text into lines of at most `width`, breaking between words if possible.
     func wrapped(_ width: Int) -> [String] {
         let width = Swift.max(1, width)
         var (lines, line) = ([String](), "")

@@ -1,8 +1,8 @@
-// A table drawn with plus signs and dashes, its title in the upper border.
+// Draws an ASCII table with its title in the top border.
 
 import PatroniSupport
 
-/// Columns, rows and their alignment.
+/// A table of strings with aligned columns.
 struct TextTable {
     enum Alignment { case left, right }
 
@@ -10,7 +10,8 @@ struct TextTable {
     var columns: [(name: String, alignment: Alignment)]
     var rows: [[String]]
 
-    /// Lines without a line break at the end. A cell of several lines puts a rule between all rows (CTL-083).
+    /// Returns the table without a trailing line break. If any cell has several lines, all rows are separated by
+    /// horizontal rules (CTL-083).
     func text() -> String {
         let rowLines = rows.map {
             $0.map { $0.splitAtLineFeeds(omittingEmptyLines: false).map { String($0).printable } }

@@ -1,4 +1,4 @@
-// The cluster's last events, with reasons from the members' flight records.
+// Collects the cluster's recent events, with their reasons from the members' flight records.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -9,7 +9,7 @@ struct ClusterEvent: Hashable {
     var text: String
     var isFailure = false
 
-    /// The newest first.
+    /// Returns all events, newest first.
     static func all(in facts: ClusterFacts) -> [ClusterEvent] {
         var events: Set<ClusterEvent> = []
         var takeovers: [Story] = []
@@ -45,9 +45,9 @@ struct ClusterEvent: Hashable {
 }
 
 extension Story {
-    /// The story's outcome and its trigger; `patronictl why` has the steps between.
+    /// The transition's outcome and trigger. `patronictl why` shows the steps in between.
     fileprivate var inOneLine: String {
-        // Only the new leader's own record tells why the leader changed.
+        // Only the new leader's own record shows why the leader changed.
         if case .following? = before, case .following? = after { return title }
         if let request = lines.first(where: { $0.kind == .operatorRequest }) {
             return isTakeover ? "\(title): \(request.text)" : title

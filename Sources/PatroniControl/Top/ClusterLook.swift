@@ -1,4 +1,4 @@
-// Looks at the cluster again and again: at the store, and then at every member.
+// Polls the state of a cluster by reading the DCS and then querying every member.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -12,11 +12,11 @@ struct ClusterLook {
     private let session: ControlSession
     private let group: Int?
     private(set) var facts: ClusterFacts
-    /// Each member's story as it was read last, or why there is none.
+    /// Each member's last response to `GET /why`, or the reason why there is none.
     private(set) var accounts: [MemberName: WhyReport.Answer] = [:]
     private var missed = MissedMembers()
-    /// When the members' stories were last read, and for which leader and timeline: stories are long, and change only
-    /// with these.
+    /// When `GET /why` was last fetched, and for which leader and timeline. The responses are large, so they are
+    /// fetched less often unless one of these changes.
     private var told: (at: Moment, leader: MemberName?, timeline: Timeline?)?
 
     init(_ scope: String, _ group: Int?, _ session: ControlSession) {
@@ -25,7 +25,7 @@ struct ClusterLook {
         facts = ClusterFacts(scope: scope, cluster: Cluster(), settings: Cluster().settings, at: session.now)
     }
 
-    /// When the store doesn't answer, the last cluster stays in place.
+    /// Reads the DCS. If it is unreachable, the last cluster state is kept.
     mutating func readStore(within limit: Duration = .seconds(3)) async throws(ControlError) {
         let store = try session.store(facts.scope, group)
         do throws(StoreFailure) {
@@ -40,7 +40,7 @@ struct ClusterLook {
         facts.at = session.now
     }
 
-    /// Asks all members at once; a member that doesn't answer in time counts as silent.
+    /// Queries all members concurrently. A member that does not respond in time is marked as unreachable.
     mutating func askMembers() async {
         if facts.cluster.members.isEmpty, facts.storeTrouble != nil { await findMembers() }
         let everybody = missed.everybody.isEmpty ? facts.cluster.members : missed.everybody
@@ -58,9 +58,9 @@ struct ClusterLook {
         facts.lease = lease
     }
 
-    // MARK: without the store
+    // MARK: Discovery without the DCS
 
-    /// The member on this machine remembers the others; Patroni only those of failsafe mode.
+    /// Gets the member list from the member on this host. Patroni provides it only in failsafe mode.
     private mutating func findMembers() async {
         guard let own = session.configuration.ownMember else { return }
         facts.cluster.members = [own]
@@ -114,7 +114,7 @@ struct ClusterLook {
         return (answer, account)
     }
 
-    /// A silent leader's lease is the last known one.
+    /// The leader's lease. If the leader is unreachable, this is the last known lease.
     private var lease: LeaseView? {
         guard let leader = facts.cluster.leaderName else { return nil }
         let ttl = facts.settings.ttl

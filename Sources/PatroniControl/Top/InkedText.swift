@@ -1,11 +1,11 @@
-// Lines of text with the meaning of each part, and the escape sequences that show them on a terminal.
+// Styled lines of text, and the escape sequences that render them on a terminal.
 
 import PatroniSupport
 
-/// What a piece of text means, not which colour it has.
+/// The semantic style of a piece of text. The palette determines its colour.
 enum Ink: Sendable, Hashable {
     case plain, strong, soft, good, warning, bad
-    /// A bar across the screen.
+    /// The styles of a full-width status bar.
     case goodBar, warningBar, badBar, unknownBar
     /// The selected row.
     case chosen
@@ -30,7 +30,7 @@ struct InkedLine: Sendable, Hashable, ExpressibleByStringLiteral {
 
     var text: String { runs.map(\.text).joined() }
 
-    /// No wider than the screen.
+    /// Truncates the line to `width`.
     func fitted(_ width: Int) -> InkedLine {
         var (line, room) = (self, width)
         line.runs = runs.compactMap { run in
@@ -49,14 +49,14 @@ struct InkedLine: Sendable, Hashable, ExpressibleByStringLiteral {
     }
 }
 
-/// What the terminal can do.
+/// The text attributes that the terminal supports.
 enum Palette: Sendable, Hashable {
     case colours
-    /// Bold and reversed only.
+    /// Only bold and reverse video.
     case monochrome
     case none
 
-    /// https://no-color.org. Without a terminal database only the terminal's name tells what it can do.
+    /// Selects the palette from `TERM`, without a terminal database, and respects `NO_COLOR` (https://no-color.org).
     init(_ environment: [String: String]) {
         let terminal = environment["TERM"] ?? ""
         if terminal.isEmpty || terminal == "dumb" || terminal == "unknown" {
@@ -91,7 +91,8 @@ enum Palette: Sendable, Hashable {
 }
 
 extension String {
-    /// Names, logs and answers come from outside: control characters in them must not reach the terminal.
+    /// The string with control characters replaced by spaces. Names, logs and responses are untrusted and must not
+    /// control the terminal.
     var printable: String {
         guard unicodeScalars.contains(where: \.isTerminalControl) else { return self }
         return String(String.UnicodeScalarView(unicodeScalars.map { $0.isTerminalControl ? " " : $0 }))

@@ -1,4 +1,5 @@
-// The live part of `top`: reacts to keys, cluster snapshots and the clock, and redraws the screen when it would differ.
+// The event loop of `top`, which handles key presses, cluster snapshots and clock ticks, and redraws the screen when it
+// changes.
 
 import ArgumentParser
 import Logging
@@ -12,7 +13,7 @@ struct LiveTop {
         case keys([TopKey])
         case facts(ClusterFacts)
         case said([String])
-        /// A second has passed: the clock and the lease's remaining time are redrawn.
+        /// A periodic tick that redraws the clock and the remaining lease time.
         case tick
         case failed(ControlError)
         case terminalGone
@@ -27,7 +28,7 @@ struct LiveTop {
         self.scope = scope
         self.group = group
         self.palette = palette
-        // Log messages would spoil the screen; its first lines show what is wrong.
+        // Logging is disabled because it would corrupt the screen. The headline shows any problem.
         self.session = ControlSession(
             terminal: session.terminal, configuration: session.configuration, time: session.time,
             logger: Logger(label: "top") { _ in SwiftLogNoOpLogHandler() })
@@ -83,7 +84,7 @@ struct LiveTop {
     private func frame(_ model: TopModel) -> String {
         let size = FullScreen.size ?? FullScreen.Size(columns: 80, rows: 24)
         let screen = TopScreen(model, now: session.now, width: size.columns, height: size.rows)
-        // Each line overwrites the old one: clearing the screen first would flicker.
+        // Overwrite each line in place, because clearing the screen first would flicker.
         return "\u{1B}[H" + screen.lines.map { $0.escaped(palette) + "\u{1B}[K" }.joined(separator: "\r\n") + "\u{1B}[J"
     }
 
@@ -100,7 +101,7 @@ struct LiveTop {
                 news.yield(.failed(error))
                 return
             }
-            // The store's news is shown at once; silent members delay only their own answers.
+            // Show the DCS state immediately, without waiting for unreachable members.
             if !watch.facts.answers.isEmpty { news.yield(.facts(watch.facts)) }
             await watch.askMembers()
             news.yield(.facts(watch.facts))
@@ -110,7 +111,7 @@ struct LiveTop {
 
     private var groupOption: [String] { group.map { ["--group", String($0)] } ?? [] }
 
-    /// Runs the patronictl command as if it had been typed, and shows its output here.
+    /// Runs the patronictl command as if it had been typed, and returns its output.
     private func carryOut(_ choice: TopQuestion.Choice) async -> [String] {
         let terminal = QuietTerminal(answers: choice.answers)
         guard let parsed = try? Patronictl.parseAsRoot(choice.command + groupOption),
@@ -127,7 +128,7 @@ struct LiveTop {
     }
 }
 
-/// Keeps a command's output, and answers its questions with answers given beforehand.
+/// Captures a command's output and answers its prompts from a prepared list.
 final class QuietTerminal: Terminal {
     private let state: Mutex<(answers: [String], text: String)>
 
@@ -137,7 +138,7 @@ final class QuietTerminal: Terminal {
     var isInteractive: Bool { false }
     var hasFailedToWrite: Bool { false }
 
-    /// Without empty lines at both ends.
+    /// The captured output without leading and trailing empty lines.
     var lines: [String] {
         let all = state.withLock { $0.text }.split(separator: "\n", omittingEmptySubsequences: false)
         return all.drop(while: \.isEmpty).dropLast(while: \.isEmpty).map(String.init)
@@ -145,12 +146,12 @@ final class QuietTerminal: Terminal {
 
     func write(_ text: String) { state.withLock { $0.text += text } }
     func complain(_ text: String) { write(text + "\n") }
-    /// Prints nothing: the members are on the screen already.
+    /// Prints nothing, because the members are already on the screen.
     func show(table: String) {}
 
     func readLine() async -> String? {
         state.withLock { state in
-            // The operator has answered this question on the screen already, so it is removed from the output.
+            // Remove the prompt from the output, because the operator has already answered it on the screen.
             state.text = String(
                 state.text[
                     ..<(state.text.lastIndex(of: "\n").map { state.text.index(after: $0) } ?? state.text.startIndex)])

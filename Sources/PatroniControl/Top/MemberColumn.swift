@@ -1,4 +1,4 @@
-// The columns of `top`'s members, and which of them a narrow screen does without.
+// The columns of the member table in `top`, and which ones are dropped on a narrow screen.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -20,19 +20,19 @@ struct MemberColumn {
         }
     }
 
-    /// The columns that fit into `room`, with their widths; the least important ones are dropped first.
+    /// Returns the columns that fit into `room`, with their widths. The least important columns are dropped first.
     static func fitting(_ room: Int, _ members: [Assessment.Member], _ cluster: Assessment) -> [MemberColumn] {
         var columns = Kind.allCases.compactMap { kind -> MemberColumn? in
             var column = MemberColumn(kind: kind, width: 0)
             let widest = members.map { column.text($0, cluster).columns }.reduce(0, max)
-            // The column is empty: Patroni's members report no guards, and without the store none are known.
+            // Skip an empty column. For example, Patroni members report no guards, and none are known without the DCS.
             if widest == 0 { return nil }
             column.width = max(column.title.columns, widest)
             return column
         }
         func needed() -> Int { columns.reduce(-2) { $0 + $1.width + 2 } }
         for kind in [Kind.guards, .timeline, .role, .lag] where needed() > room {
-            // The last column's long texts are cut before the column is dropped.
+            // Try truncating the last column before dropping it.
             if kind == .guards, columns.last?.kind == kind, needed() - room <= columns[columns.count - 1].width - 12 {
                 columns[columns.count - 1].width -= needed() - room
                 continue

@@ -1,4 +1,5 @@
-// `top`: the cluster on one screen, live, with the common commands at hand. Patroni has no such command.
+// The `top` command, a live full-screen view of the cluster with hotkeys for common commands. Patroni has no such
+// command.
 
 import ArgumentParser
 import Logging

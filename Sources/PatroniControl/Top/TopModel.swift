@@ -1,4 +1,5 @@
-// The state of `top`'s screen, and what a key does to it. Pure: the live part only carries out the returned order.
+// The state of the `top` screen and its response to key presses. It has no side effects, and ``LiveTop`` performs the
+// returned effect.
 
 import PatroniDiagnostics
 
@@ -6,13 +7,13 @@ enum TopKey: Sendable, Hashable {
     case character(Character)
     case up, down, enter, escape
 
-    /// Reads a terminal's bytes: an arrow key sends three at once, Escape alone one.
+    /// Parses keys from terminal input. An arrow key sends three bytes at once, and Escape sends one.
     static func read(_ bytes: [UInt8]) -> [TopKey] {
         var (keys, rest) = ([TopKey](), bytes[...])
         while let byte = rest.popFirst() {
             if byte == 0x1B, let next = rest.first, next == 0x5B || next == 0x4F {
                 rest.removeFirst()
-                // Parameters, then one letter that names the key.
+                // Skip any parameters up to the final letter, which identifies the key.
                 while let inner = rest.popFirst() {
                     if inner == 0x41 { keys.append(.up) } else if inner == 0x42 { keys.append(.down) }
                     if inner >= 0x40 { break }
@@ -48,11 +49,11 @@ struct TopModel: Sendable {
     var facts: ClusterFacts
     var panel = Panel.events
 
-    /// Nil: the screen is only redrawn.
+    /// Handles a key press. Returns nil if the screen only needs to be redrawn.
     mutating func press(_ key: TopKey) -> Order? {
         switch (panel, key) {
         case (_, .character("q")): return .quit
-        // Commands run one at a time: the result of this one decides whether the next makes sense.
+        // Commands run one at a time, because the next one can depend on the result of this one.
         case (.working, _): return nil
         case (.asking(let question), .character("y")):
             panel = .working("patronictl " + question.chosen.command.joined(separator: " "))

@@ -1,4 +1,4 @@
-// What can be done from `top`: each choice explains its effect first, and then runs a patronictl command.
+// The actions that `top` offers. Each choice explains its effect before it runs a patronictl command.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -6,11 +6,11 @@ import PatroniDiagnostics
 struct TopQuestion: Sendable, Hashable {
     struct Choice: Sendable, Hashable {
         var name: String
-        /// What will happen, to which member, and what it costs.
+        /// Describes what will happen to which member, and at what cost.
         var explanation: String
-        /// The arguments behind `patronictl`.
+        /// The arguments for `patronictl`.
         var command: [String]
-        /// Answers to the command's questions, which the operator has confirmed on the screen.
+        /// The answers to the command's prompts, which the operator has confirmed on the screen.
         var answers: [String] = []
     }
 
@@ -24,7 +24,7 @@ struct TopQuestion: Sendable, Hashable {
 }
 
 extension Assessment {
-    /// Nil: there is no member that the action could apply to.
+    /// Returns the prompt for a hotkey, or nil if the action applies to no member.
     func question(for key: Character) -> TopQuestion? {
         let question: TopQuestion? =
             switch key {
@@ -58,7 +58,7 @@ extension Assessment {
                 explanation: "\(leader.name) stops and comes back as a replica; \(member.name) takes over. \(cost)",
                 command: command + ["--candidate", member.name.text])
         }
-        // In maintenance mode there is no election: the candidate has to be named.
+        // In maintenance mode there is no election, so the candidate must be specified.
         if !settings.isPaused, choices.count > 1 {
             choices.append(
                 TopQuestion.Choice(
@@ -128,6 +128,6 @@ extension Assessment {
 }
 
 extension Assessment.Member {
-    /// How far it is behind the leader.
+    /// The member's replication lag as text.
     var distance: String { lag.map { "\($0.short) behind" } ?? "lag unknown" }
 }

@@ -1,4 +1,4 @@
-// Draws `top`: a pure function from the cluster's state, the time and a size to lines.
+// Renders the `top` screen as lines from the cluster state, the time and the screen size, without side effects.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -8,7 +8,7 @@ struct TopScreen {
     let model: TopModel
     let now: WallTime
     let width: Int
-    /// Nil: no limit, as the lines are printed once, where no key can be pressed.
+    /// The screen height, or nil for non-interactive output that has no height limit.
     let height: Int?
 
     private let cluster: Assessment
@@ -21,12 +21,13 @@ struct TopScreen {
         cluster = Assessment(model.facts, namesKeys: height != nil)
     }
 
-    /// From top to bottom by importance; what doesn't fit is left out from the bottom of each part.
+    /// The lines of the screen. Sections are ordered by importance, and each one is truncated from the bottom if it
+    /// does not fit.
     var lines: [InkedLine] {
         var top = [heading] + verdict
         let gap: [InkedLine] = [""]
         guard let height else { return Self.all([top, gap, members(Int.max), notes, gap, panel(Int.max)], width) }
-        // On a very low screen the first lines matter most.
+        // On a very short screen, the header has priority.
         top = Array(top.prefix(max(2, height - 4)))
         var room = height - top.count - 1
         let wanted = model.panel == .events ? 0 : min(panel(Int.max).count + 1, room * 2 / 3)
@@ -45,7 +46,7 @@ struct TopScreen {
         parts.flatMap { $0.map { $0.fitted(width) } }
     }
 
-    // MARK: the first lines
+    // MARK: Header
 
     private var heading: InkedLine {
         let clock = LocalTime.clock(now)
@@ -77,7 +78,7 @@ struct TopScreen {
 
     private var secondsLeft: Int64? { cluster.facts.lease.map { max(0, ($0.ends - now).secondsRoundedUp) } }
 
-    // MARK: the members
+    // MARK: Members
 
     private func members(_ room: Int) -> [InkedLine] {
         let all = cluster.members
@@ -85,11 +86,11 @@ struct TopScreen {
         let columns = MemberColumn.fitting(width - 1, all, cluster)
         let head = columns.map { $0.title.padded($0.width) }.joined(separator: "  ")
         var shown = all
-        // The members' rows matter more than the lease.
+        // The member rows have priority over the lease bar.
         let lease = room >= all.count + 2 ? leaseLine : nil
         let rows = room - 1 - (lease == nil ? 0 : 1)
         if all.count > rows {
-            // The leader and members with trouble come first.
+            // The leader and the members with problems come first.
             let ill = all.filter { $0.leads || $0.trouble != nil }
             shown = Array((ill + all.filter { !$0.leads && $0.trouble == nil }).prefix(max(0, rows - 1)))
         }
@@ -131,7 +132,7 @@ struct TopScreen {
         return InkedLine("   lease [\(bar)] \(words)", left * 3 > whole ? .soft : .warning)
     }
 
-    /// Planned switchovers and restarts, and what a failover would wait for.
+    /// Notes about scheduled switchovers and restarts, and about what a failover would wait for.
     private var notes: [InkedLine] {
         var notes: [String] = []
         if let plan = ClusterPage(cluster: model.facts.cluster, settings: model.facts.settings).scheduledSwitchover {
@@ -147,7 +148,7 @@ struct TopScreen {
         if let change = model.facts.cluster.configuration.flatMap({ UnconfirmedChange(in: $0.values) }) {
             notes.append("Note: \(change.described). Keep it: patronictl edit-config --confirmed")
         }
-        // A silent leader or store explains the members' troubles, so these are left out.
+        // Omit the members' problems if an unreachable leader or DCS explains them.
         let isHeard = cluster.leader?.isSilent == false && cluster.facts.storeTrouble == nil
         for answer in cluster.facts.answers.sorted(by: { $0.key < $1.key }) where isHeard {
             guard let trouble = answer.value.why?["trouble"]?.string else { continue }
@@ -160,7 +161,7 @@ struct TopScreen {
         return notes.flatMap { $0.wrapped(width - 2).prefix(2) }.map { InkedLine(" " + $0) }
     }
 
-    // MARK: below
+    // MARK: Bottom panel
 
     private func panel(_ room: Int) -> [InkedLine] {
         if room <= 0 { return [] }
@@ -175,7 +176,7 @@ struct TopScreen {
         }
     }
 
-    /// Wrapped, each line with the original's indentation.
+    /// Wraps a line and keeps its indentation on every resulting line.
     private func wrapped(_ line: String) -> [InkedLine] {
         let indent = min(line.prefix { $0 == " " }.count, width / 4)
         let blanks = String(repeating: " ", count: indent + 1)
@@ -206,7 +207,7 @@ struct TopScreen {
                 InkedLine(
                     " y  do it    Esc  leave it" + (question.choices.count > 1 ? "    up, down  choose" : ""), .strong),
             ]
-        // The question and its keys stay on the screen; choices are left out first.
+        // The prompt and its keys always stay visible, so choices are dropped first.
         let count = max(1, min(question.choices.count, room - end.count - 1))
         let first = min(max(0, question.place - count + 1), question.choices.count - count)
         let choices = question.choices.indices.dropFirst(first).prefix(count).map { index in

@@ -1,4 +1,4 @@
-// What stands against a major upgrade, and what an operator ought to know before, from all members.
+// Collects the obstacles and notices for a major upgrade from all members.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -9,12 +9,12 @@ import PatroniSupport
 struct UpgradeCheck {
     let version: Int
     let leader: MemberName?
-    /// Commits wait until a replica has been copied.
+    /// Whether commits will block until a replica has been cloned.
     private var awaitsReplica = false
     private(set) var cluster = UpgradeReport()
     private(set) var members: [(name: MemberName, report: UpgradeReport)] = []
 
-    /// All members rehearse at the same time.
+    /// Runs the rehearsal on all members concurrently.
     init(_ view: ClusterView, _ question: UpgradeQuestion, reinitializesManually: Bool, _ session: ControlSession) async
     {
         let members = view.cluster.outdatedAgentsObstacle == nil ? view.cluster.members : []
@@ -69,7 +69,8 @@ struct UpgradeCheck {
         }
     }
 
-    /// A server that is no member and streams from one, such as the leader of a standby cluster, can't follow the new version.
+    /// Warns about replication clients that are not members, such as the leader of a standby cluster, because they
+    /// cannot follow the new version.
     private mutating func lookAtReceivers(_ view: ClusterView) {
         let names = Set(view.cluster.members.map(\.name.text))
         for (name, report) in members {
@@ -101,7 +102,7 @@ struct UpgradeCheck {
         } catch { return obstacle("the agent is not responding: \(error)") }
     }
 
-    /// Obstacles are marked, so that they are found in a long list.
+    /// The report as text. Obstacles are marked so that they stand out in a long list.
     var lines: [String] {
         var lines: [String] = []
         for (name, report) in [("cluster", cluster)] + members.map({ ($0.name.text, $0.report) }) {

@@ -1,4 +1,4 @@
-// `upgrade`: brings the cluster to a new major version of PostgreSQL. Patroni has no such command.
+// The `upgrade` command, which upgrades the cluster to a new major version of PostgreSQL. Patroni has no such command.
 
 import ArgumentParser
 import PatroniClusterModel

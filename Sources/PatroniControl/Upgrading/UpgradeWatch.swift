@@ -12,13 +12,13 @@ struct UpgradeWatch {
 
     /// How long the command waits for a stalled step to recover.
     private static let stallTimeout: Duration = .seconds(20)
-    /// How long it waits for writes to resume after the last step.
+    /// How long the command waits for writes to resume after the last step.
     private static let resumeTimeout: Duration = .seconds(120)
 
-    /// How long it waits for a leader after the commit point.
+    /// How long the command waits for a leader after the commit point.
     private static let leaderTimeout: Duration = .seconds(60)
 
-    /// Replaces the plan's text while the cluster has no leader after the commit point.
+    /// The status to show instead of the plan's text while the cluster has no leader after the commit point.
     static let leaderless =
         "the upgraded cluster has no leader. Restore the upgraded primary, or follow \"Failures\" in major-upgrade.md"
 
@@ -84,7 +84,8 @@ struct UpgradeWatch {
         for text in plan.advice ?? [] { session.terminal.echo("NOTICE: \(text)") }
     }
 
-    /// The plan does not show this: after an abort the old server has yet to start, and commits can wait for a standby.
+    /// Whether the leader accepts writes. The plan does not show this, because the old server still has to start after
+    /// an abort, and commits can wait for a standby.
     private func acceptsWrites(_ cluster: Cluster) async -> Bool {
         guard let leader = cluster.leaderMember, leader.isRunning else { return false }
         switch WriteReport(json: await session.page("writes", of: leader, within: .seconds(6)))?.outcome {
@@ -97,7 +98,7 @@ struct UpgradeWatch {
 /// The time from the primary's shutdown until a write succeeds again.
 struct WriteDowntime {
     private var since: Moment?
-    /// The shutdown happened before the command began to watch.
+    /// Whether the shutdown happened before the command started to watch.
     private var hasMissedStart: Bool
 
     init(_ first: MajorUpgrade) { hasMissedStart = first.isAway }
@@ -108,7 +109,7 @@ struct WriteDowntime {
         if plan.isAway { since = since ?? now }
     }
 
-    /// Returns the line for the operator; nil if writes had not stopped.
+    /// Ends the downtime and returns the line for the operator, or nil if writes had not stopped.
     mutating func end(at now: Moment) -> String? {
         guard let since else { return nil }
         defer { (self.since, hasMissedStart) = (nil, false) }

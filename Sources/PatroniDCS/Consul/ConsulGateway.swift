@@ -1,4 +1,4 @@
-// Calls to Consul's agent, repeated until the deadline where that may help.
+// Sends requests to the Consul agent and retries transient failures until the deadline.
 
 import Logging
 import PatroniClusterModel
@@ -7,11 +7,11 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// Consul's answer to a call.
+/// A response from Consul.
 struct ConsulAnswer: Sendable {
     var status: Int
     var body: [UInt8]
-    /// Consul's index of the state that was read.
+    /// The Consul index of the state that was read.
     var index: Int64?
 
     var json: JSON { (try? JSON.parse(body)) ?? .null }
@@ -20,16 +20,16 @@ struct ConsulAnswer: Sendable {
 
 struct ConsulCall: Sendable {
     var method = HTTPRequest.Method.get
-    /// Below `/v1/`, escaped.
+    /// The URL-escaped path relative to `/v1/`.
     var path: String
     var query: [String] = []
     var body: JSON?
 }
 
-/// Consul's agent passes everything on to the servers, so there is one address.
+/// The HTTP client for Consul. It uses a single address, because the Consul agent forwards requests to the servers.
 actor ConsulGateway: StoreGateway {
     static let name = "consul"
-    /// One connection that has died unnoticed must not cost all of the time.
+    /// Two attempts, so that one silently broken connection cannot use up the whole timeout.
     static let tries = [2]
     nonisolated let http: HTTPTransport
     nonisolated let time: any TimeSource
@@ -45,10 +45,10 @@ actor ConsulGateway: StoreGateway {
 
     func close() async { await http.shutdown() }
 
-    /// Another token, other certificates and other tags from now on. Returns what is wrong.
+    /// Applies a new token, certificates and tags. Returns an error message on failure.
     func follow(_ new: ConsulSettings) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
-        // The endpoint stays: another store would have other keys.
+        // The endpoint is not reloaded, because another DCS would have different keys.
         let endpoint = settings.endpoint
         settings = new
         settings.endpoint = endpoint
@@ -61,7 +61,7 @@ actor ConsulGateway: StoreGateway {
     func prefer(_ server: Endpoint) {}
     func doubtServers() {}
 
-    /// Consul's refusals (404, 409) are answers too.
+    /// Sends a request with retries. The statuses 404 and 409 are returned as responses and not thrown.
     func call(
         _ call: ConsulCall, isUrgent: Bool = true, by deadline: Moment
     ) async throws(StoreFailure) -> Answered<ConsulAnswer> {
@@ -70,7 +70,7 @@ actor ConsulGateway: StoreGateway {
         }
     }
 
-    /// One attempt, without repetition.
+    /// Sends a request once, without retries.
     func ask(_ call: ConsulCall, by deadline: Moment) async throws(RequestFailure) -> ConsulAnswer {
         let answer: HTTPAnswer
         do throws(HTTPFailure) { answer = try await http.send(request(call), by: deadline) } catch {
@@ -81,7 +81,7 @@ actor ConsulGateway: StoreGateway {
         let told = "consul \(settings.endpoint): status \(answer.status) \(result.text)"
         switch answer.status {
         case 200, 404, 409: return result
-        // The session's ttl is too short: the caller reads the least one from this answer.
+        // The session TTL is too short. The caller parses the minimum TTL from this response.
         case 500 where result.text.contains("Invalid Session TTL"): return result
         case 401, 403: throw .refused(denial("status \(answer.status) \(result.text)"))
         case 400, 405, 413: throw .refused(StoreFailure(.protocolViolation, told))

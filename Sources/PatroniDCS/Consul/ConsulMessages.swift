@@ -1,11 +1,11 @@
-// Consul's JSON: keys as it shows them, and transactions (DCS-114).
+// Consul's JSON formats for keys and transactions (DCS-114).
 
 import PatroniClusterModel
 import PatroniDCSCore
 import PatroniHTTP
 import PatroniSupport
 
-/// One key. Its session is the one that holds its lock.
+/// A Consul key. Its session is the session that holds its lock.
 struct ConsulKey: Sendable, Hashable {
     var path: String
     var found: FoundKey
@@ -36,21 +36,22 @@ struct ConsulOperation: Sendable {
     static func hasVersion(_ path: String, _ version: Int64) -> Self {
         Self("check-index", path, ["Index": .int(version)])
     }
-    /// A key that a session has locked keeps its lock.
+    /// Sets the value. If a session has locked the key, the lock remains.
     static func set(_ path: String, _ value: String, at now: Moment) -> Self {
         Self("set", path, entry(value, now))
     }
-    /// Sets a key that is deleted with the session. Refused when another session has locked it.
+    /// Sets a key that is deleted when the session ends. Fails if another session has locked the key.
     static func lock(_ path: String, _ value: String, _ session: String, at now: Moment) -> Self {
         Self("lock", path, entry(value, now, session))
     }
-    /// Sets the key and releases its lock: it outlives the session.
+    /// Sets the key and releases its lock, so that the key outlives the session.
     static func unlock(_ path: String, _ value: String, _ session: String, at now: Moment) -> Self {
         Self("unlock", path, entry(value, now, session))
     }
 
-    /// Consul skips a write that changes nothing, and the key keeps its version. But a rewritten `/sync` needs a new version,
-    /// or standbys take over from a primary that is alive. So every write has other flags, which have no other use.
+    /// Consul skips a write that changes nothing, and the key keeps its version. A rewritten `/sync` needs a new
+    /// version, because otherwise replicas would take over from a live primary. Every write therefore sets different
+    /// flags, which have no other purpose.
     private static func entry(_ value: String, _ now: Moment, _ session: String? = nil) -> JSONObject {
         var entry: JSONObject = ["Value": .string(Base64.encode(value)), "Flags": .int(max(0, now.nanoseconds))]
         entry["Session"] = session.map(JSON.string)
@@ -60,18 +61,18 @@ struct ConsulOperation: Sendable {
     static func deleteAll(below path: String) -> Self { Self("delete-tree", path) }
 }
 
-/// What became of a transaction.
+/// The result of a Consul transaction.
 enum ConsulVerdict: Sendable {
-    /// The keys that were written.
+    /// The transaction was committed and wrote these keys.
     case done([ConsulKey])
     /// A condition did not hold.
     case refused
-    /// The token lacks a right. Consul says so in the same form as of a condition that did not hold.
+    /// The token lacks a permission. Consul reports this in the same format as a failed condition.
     case denied(String)
     case sessionLost
     /// Another session has locked the key.
     case isLocked
-    /// Right after the end of a session its keys can't be locked for a moment.
+    /// The keys of a session cannot be locked for a short time after the session ends.
     case tooEarly
 
     init(_ answer: ConsulAnswer) {
@@ -92,7 +93,7 @@ enum ConsulVerdict: Sendable {
     }
 }
 
-/// Durations as Go writes them: `1m30s`, `15s`, `500ms`.
+/// Parses durations in Go's format: `1m30s`, `15s`, `500ms`.
 enum GoDuration {
     static func parse(_ text: some StringProtocol) -> Duration? {
         var total = Duration.zero

@@ -1,4 +1,4 @@
-// What `patroni preflight` asks Consul's agent of itself.
+// Queries the configuration of the Consul agent for `patroni preflight`.
 
 import Logging
 import PatroniConfiguration
@@ -7,9 +7,9 @@ import PatroniPlatform
 import PatroniSupport
 
 extension StoreProbe {
-    /// Whether Consul's agent leaves its cluster when it is stopped. The sessions made through it end at once then, and
-    /// the leader key with them, while the primary counts on it for up to half a ttl more. Nil: another store, or the
-    /// agent doesn't say.
+    /// Returns whether the Consul agent leaves its cluster when it is stopped. If it does, its sessions and the leader
+    /// key are deleted immediately, while the primary still relies on the lock for up to half of `ttl`. Returns nil if
+    /// the DCS is not Consul or the agent does not report the setting.
     package static func leavesWhenStopped(
         _ configuration: AgentConfiguration, time: any TimeSource, by deadline: Moment
     ) async -> Bool? {

@@ -1,4 +1,4 @@
-// Consul as a KeyServer: sessions, transactions, and reads that wait for news (DCS-111 to DCS-125).
+// Implements `KeyServer` with Consul sessions, transactions and blocking queries (DCS-111 to DCS-125).
 
 import Logging
 import PatroniClusterModel
@@ -10,7 +10,7 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// The keys that Patroni has in Consul, under the same locks.
+/// Uses the same Consul keys and locks as Patroni.
 final class ConsulServer: KeyServer {
     let kind = "consul"
     let abilities = StoreAbilities.transactions
@@ -24,10 +24,10 @@ final class ConsulServer: KeyServer {
     private let sessionName: String
     private let logger: Logger
     private let time: any TimeSource
-    /// The shortest ttl that these servers accept, known once a shorter one was refused.
+    /// The minimum session TTL of the servers. It is known only after they have rejected a shorter one.
     private let leastValidity = Mutex(Duration.zero)
 
-    /// How long a read waits for changes. A connection that died unnoticed is detected only after this time.
+    /// How long a blocking query waits for changes. A silently broken connection is detected only after this time.
     private static let patience: Duration = .seconds(10)
 
     init(
@@ -44,13 +44,13 @@ final class ConsulServer: KeyServer {
             isControl ? nil : ConsulService(gateway, scope: cluster.scope, member: member, time: time, logger: logger)
     }
 
-    /// Always zero: Consul's agent chooses the server.
+    /// Always zero, because the Consul agent chooses the server.
     var generation: Int { get async { 0 } }
 
     /// The key's path without the leading slash (DCS-111).
     private func full(_ key: String) -> String { String(path.full(key).dropFirst()) }
 
-    // MARK: sessions
+    // MARK: Sessions
 
     /// Consul documents that a session lasts between one and two of its TTLs. Its servers always set the timer to exactly two
     /// (`SessionTTLMultiplier`). Patroni relies on that and requests half the ttl (DCS-195), and so does this client: with one
@@ -82,7 +82,7 @@ final class ConsulServer: KeyServer {
         }
     }
 
-    /// `Invalid Session TTL '5000000000', must be between [10s=24h0m0s]`.
+    /// Parses the minimum TTL from an error such as `Invalid Session TTL '5000000000', must be between [10s=24h0m0s]`.
     static func leastValidity(in text: String) -> Duration? {
         guard let start = text.firstIndex(of: "["), let end = text[start...].firstIndex(of: "=") else { return nil }
         return GoDuration.parse(text[text.index(after: start)..<end])
@@ -101,7 +101,7 @@ final class ConsulServer: KeyServer {
         return SessionGrant(id: id, validity: sessionTTL * Self.sessionTTLMultiplier, revision: nil)
     }
 
-    // MARK: reading
+    // MARK: Reading
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
         let call = await reading(isNewest ? .consistent : gateway.settings.consistency)
@@ -133,14 +133,15 @@ final class ConsulServer: KeyServer {
         return answer.json.array?.first.flatMap(ConsulKey.init)?.found
     }
 
-    // MARK: writing
+    // MARK: Writing
 
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
         var takesLocks = false
         var wasRepeated = false
         while true {
             var condition = write.condition
-            // Consul compares versions only, so the value is compared here and its version there.
+            // Consul can compare only versions. The value is therefore compared here, and the transaction checks the
+            // version.
             if case .value(let value) = condition {
                 let found = try await find(write.key, isUrgent, deadline)
                 guard let found, found.stored.value == value else {
@@ -158,16 +159,17 @@ final class ConsulServer: KeyServer {
             case .done(let keys):
                 let written = try await keys + unlock(keys, write, isUrgent, deadline)
                 tell(write)
-                // The answer to a deletion has no index.
+                // The response to a deletion contains no index.
                 var revision = written.compactMap(\.found.stored.version.number).max()
                 if revision == nil { revision = await newestIndex(deadline) }
                 return .done(revision: revision ?? 0, hasChanged: true)
             case .sessionLost: return .sessionLost
             case .denied(let reason): throw await gateway.denial(reason)
-            // The condition allows it: the lock is an earlier session's of this member, or that of a leader that is given up.
+            // The condition holds, so the lock can be broken. It belongs to an earlier session of this member or to a
+            // leader that is being replaced.
             case .isLocked where !takesLocks: takesLocks = true
             case .tooEarly where time.now < deadline: await time.sleep(until: time.now + .milliseconds(5))
-            // The key may have changed since its value was compared: compare again.
+            // The key might have changed since its value was compared, so compare it again.
             case .refused where write.condition.isValue && time.now < deadline: continue
             case .refused, .isLocked, .tooEarly:
                 return .refused(try await find(write.key, isUrgent, deadline), wasRepeated: wasRepeated)
@@ -182,7 +184,7 @@ final class ConsulServer: KeyServer {
         return try await gateway.call(call, isUrgent: isUrgent, by: deadline)
     }
 
-    /// Nil: the condition can't hold.
+    /// Returns the operations that check the condition, or nil if the condition can never hold.
     private func condition(_ condition: WriteCondition, _ key: String) -> [ConsulOperation]? {
         switch condition {
         case .always, .value: []
@@ -201,8 +203,8 @@ final class ConsulServer: KeyServer {
         }
     }
 
-    /// Keys written without a session must outlive the one that had locked them: Consul's `set` keeps the lock, so it is
-    /// released.
+    /// Releases the lock on keys that were written without a session. Consul's `set` keeps an existing lock, but these
+    /// keys must outlive the session that locked them.
     private func unlock(
         _ keys: [ConsulKey], _ write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment
     ) async throws(StoreFailure) -> [ConsulKey] {
@@ -223,7 +225,7 @@ final class ConsulServer: KeyServer {
         return (try? await gateway.call(call, by: deadline))?.index
     }
 
-    /// The service announces what the member's key says.
+    /// Updates the Consul service if the write includes this member's key.
     private func tell(_ write: KeyWrite) {
         guard let service else { return }
         for case .put(ClusterKey.member(member), let value, _) in write.operations {
@@ -231,7 +233,7 @@ final class ConsulServer: KeyServer {
         }
     }
 
-    // MARK: news
+    // MARK: Watching
 
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
@@ -242,7 +244,7 @@ final class ConsulServer: KeyServer {
             let call = await reading(gateway.settings.consistency, after: known.revision)
             let answer: ConsulAnswer
             do throws(RequestFailure) {
-                // Consul adds up to a sixteenth to the wait, so that not all clients come back at once.
+                // Consul adds up to one sixteenth of the wait time as jitter.
                 answer = try await gateway.ask(call, by: time.now + Self.patience * 17 / 16 + .seconds(3))
             } catch {
                 throw error.failure
@@ -257,7 +259,7 @@ final class ConsulServer: KeyServer {
         }
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     func use(_ timings: StoreTimings) async {}
 

@@ -1,4 +1,4 @@
-// The service by which clients find this member in Consul's DNS and catalogue (DCS-126 to DCS-128).
+// Registers the service through which clients find this member in Consul's DNS and catalog (DCS-126 to DCS-128).
 
 import Logging
 import PatroniClusterModel
@@ -9,13 +9,14 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Keeps the service in line with the member's key. No turn waits for it; a failed registration is tried again.
+/// Keeps the Consul service consistent with the member key. The HA loop never waits for it, and a failed registration
+/// is retried.
 final class ConsulService: Sendable {
     private struct State {
-        /// The member's key as it was last written.
+        /// The last value written to the member key.
         var member: String?
         var validity = Duration.seconds(15)
-        /// The service as Consul has it; nil: not known.
+        /// The service as registered in Consul, or nil if that is unknown.
         var entry: ConsulServiceEntry?
         var isWorking = false
         var isClosed = false
@@ -43,14 +44,15 @@ final class ConsulService: Sendable {
         work()
     }
 
-    /// The settings have changed, perhaps the token: the service is registered again.
+    /// Registers the service again after a change of settings, such as a new token.
     func renew() {
         state.withLock { if $0.entry?.isRegistered == true { $0.entry?.tags = nil } }
         work()
     }
 
-    /// Consul's agent may have restarted without its services, or have removed this one after a long failure of its check,
-    /// and reports neither. So it is asked as often as the session is renewed.
+    /// Checks that the service is still registered. The Consul agent can restart without its services, or remove a
+    /// service whose check has failed for a long time, and it reports neither. This check therefore runs at every
+    /// session renewal.
     func lookAgain() {
         let id: String? = state.withLock { state in
             guard let entry = state.entry, entry.isRegistered, !state.isWorking, !state.isClosed else { return nil }
@@ -61,7 +63,7 @@ final class ConsulService: Sendable {
         Task {
             let call = ConsulCall(path: "agent/service/\(id.urlEscaped())")
             let answer = try? await gateway.call(call, isUrgent: false, by: time.now + .seconds(5))
-            // An agent without this route answers 404, too.
+            // A Consul agent that lacks this endpoint also returns 404.
             if let answer, answer.status == 404, answer.text.contains("unknown service") {
                 logger.info("consul: the agent has lost the service \(id), it is registered again")
                 state.withLock { $0.entry = nil }
@@ -70,7 +72,7 @@ final class ConsulService: Sendable {
         }
     }
 
-    /// Work under way gets up to a second to end.
+    /// Waits up to one second for a running update to finish.
     func close() async {
         state.withLock { $0.isClosed = true }
         let end = time.now + .seconds(1)
@@ -91,7 +93,8 @@ final class ConsulService: Sendable {
         var failures = 0
         while true {
             let settings = await gateway.settings
-            // Decided under the lock, so that no change falls between the last comparison and the end of the work.
+            // The decision is made under the lock, so that no change is missed between the last comparison and the end
+            // of the task.
             let wanted: ConsulServiceEntry? = state.withLock { state in
                 let told = state.member.map { Member(name: member, stored: $0) }
                 let wanted = told.flatMap {
@@ -118,7 +121,7 @@ final class ConsulService: Sendable {
     }
 }
 
-/// One member's service, or the absence of one.
+/// The registration of one member's service, or its absence.
 struct ConsulServiceEntry: Sendable, Hashable {
     var id: String
     var isRegistered: Bool
@@ -127,7 +130,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
     var tags: [String]?
     var check = JSONObject()
 
-    /// Nil: nothing is to be changed.
+    /// Fails if the registration is to be left unchanged.
     init?(
         _ member: Member, scope: String, _ settings: ConsulSettings, validity: Duration, known: ConsulServiceEntry?
     ) {
@@ -147,7 +150,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
         name = Self.name(for: scope)
         self.endpoint = endpoint
         let word = role.rawValue.replacing("_", with: "-")
-        // Clients from before Patroni 4 find the primary by the tag `master`.
+        // Clients written for Patroni versions before 4 find the primary by the tag `master`.
         tags = settings.serviceTags + [word] + (word == "primary" ? ["master"] : [])
         check = [
             "HTTP": .string("\(api[..<root])/\(word)"), "Interval": .string(settings.serviceCheckInterval),
@@ -156,7 +159,7 @@ struct ConsulServiceEntry: Sendable, Hashable {
         check["TLSServerName"] = settings.serviceCheckServerName.map(JSON.string)
     }
 
-    /// The scope as a DNS label, which stands between `replica.` and `.service.consul`.
+    /// Converts the scope to a DNS label, as used in `replica.<label>.service.consul`.
     static func name(for scope: String) -> String {
         var name = ""
         for letter in scope.lowercased().unicodeScalars {

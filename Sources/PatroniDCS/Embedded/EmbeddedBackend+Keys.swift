@@ -1,4 +1,4 @@
-// The embedded store's transactions. Keys of expired sessions count as deleted in all of them.
+// The transactions of the embedded DCS. All of them treat the keys of expired sessions as deleted.
 
 import CSQLite
 import Logging
@@ -9,7 +9,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension EmbeddedBackend {
-    /// The connection, opened anew when there is none or its file was replaced.
+    /// Returns the connection. It is opened if there is none or if its file was replaced.
     func database(_ deadline: Moment) throws(StoreFailure) -> SQLiteConnection {
         if let connection, !connection.isStillThere {
             logger.warning("embedded store \(path): the file was removed or replaced, opening it again")
@@ -28,8 +28,8 @@ extension EmbeddedBackend {
         return database
     }
 
-    /// Runs `work` in a transaction that excludes all other processes. When it throws, or gets the lock too late, nothing is
-    /// changed.
+    /// Runs `work` in an exclusive transaction. Nothing changes if `work` throws or if the lock is acquired after the
+    /// deadline.
     func transaction<Value>(
         _ deadline: Moment, _ work: (SQLiteConnection) throws(SQLiteError) -> Value
     ) throws(StoreFailure) -> Value {
@@ -47,7 +47,7 @@ extension EmbeddedBackend {
             return value
         } catch {
             if database.isInTransaction { try? database.execute("ROLLBACK") }
-            // A session made in a transaction that failed does not exist: its number will be given to another member.
+            // A session created in a failed transaction does not exist, and its ID will be assigned to another member.
             self.session = session
             if error.spoilsConnection { connection = nil }
             throw error.failure(path: path)
@@ -57,7 +57,7 @@ extension EmbeddedBackend {
     func readAllNow(_ deadline: Moment) throws(StoreFailure) -> [String: StoredKey] {
         let database = try database(deadline)
         startWatching()
-        // Later states are compared with this first one. It is taken before the answer, so that no change is missed.
+        // Later states are compared with this baseline. It is taken before the read, so that no change is missed.
         if lastSeen == nil { publishChanges(database) }
         do throws(SQLiteError) {
             if try expiredSessions(database) == 0 { return try livingKeys(database) }
@@ -68,7 +68,7 @@ extension EmbeddedBackend {
         return try transaction(deadline) { db throws(SQLiteError) in try livingKeys(db) }
     }
 
-    // MARK: inside a transaction
+    // MARK: Operations within a transaction
 
     func livingKeys(_ database: SQLiteConnection) throws(SQLiteError) -> [String: StoredKey] {
         let rows = try database.query(
@@ -112,7 +112,8 @@ extension EmbeddedBackend {
         try database.execute("DELETE FROM keys WHERE path = ?", .text(cluster.full(key)))
     }
 
-    /// This member's session, prolonged when `isForced` or when that is due, made anew when it has ended.
+    /// Returns this member's session. It is renewed if `isForced` is true or renewal is due, and re-created if it has
+    /// expired.
     func livingSession(_ database: SQLiteConnection, isForced: Bool) throws(SQLiteError) -> Int64 {
         let (now, ttl) = (time.now, session.timings.ttl)
         let step = session.next(isForced: isForced, at: now)

@@ -1,4 +1,4 @@
-// How the embedded store notices other processes' writes and expired sessions: it checks a counter and the clock.
+// Detects writes by other processes and expired sessions in the embedded DCS by polling a counter and the clock.
 
 import PatroniDCSCore
 import PatroniPlatform
@@ -6,7 +6,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension EmbeddedBackend {
-    /// How long a change may stay unnoticed. A check costs a few microseconds.
+    /// The polling interval, which bounds how long a change can go undetected. One poll takes a few microseconds.
     private static var interval: Duration { .milliseconds(50) }
 
     func startWatching() {
@@ -21,15 +21,16 @@ extension EmbeddedBackend {
         }
     }
 
-    /// SQLite's data_version changes when another connection commits. An expiry changes nothing until a process writes.
+    /// Checks for changes. SQLite's data_version changes when another connection commits. A session expiry does not
+    /// change it until some process writes.
     private func look() {
-        // Without a connection there is nothing to check: the next call opens one and reports what is wrong.
+        // Without a connection there is nothing to check. The next request opens one and reports any error.
         guard !Task.isCancelled, let connection, connection.isStillThere else { return }
         let database = connection.connection
         let deadline = time.now + Self.interval
         if let nextExpiry, nextExpiry <= time.now {
             self.nextExpiry = nil
-            // The process that sees an expired key first removes it, so that all others notice.
+            // The first process that detects an expired key removes it, so that all other processes see a change.
             if (try? transaction(deadline, { _ throws(SQLiteError) in () })) == nil { publishChanges(database) }
             return
         }
@@ -38,7 +39,8 @@ extension EmbeddedBackend {
         if let version, version != lastDataVersion { publishChanges(database) }
     }
 
-    /// Compares the keys with their last state. Called after own commits too, so that all news come from one place.
+    /// Reports the differences between the keys and their previous state. It also runs after this process commits, so
+    /// that all changes come from one place.
     func publishChanges(_ database: SQLiteConnection) {
         if isControl || watcher == nil { return }
         guard let version = try? database.query("PRAGMA data_version", read: { $0.int(0) }).first,

@@ -1,4 +1,4 @@
-// The embedded store: one SQLite file shared by the members on one machine.
+// The embedded DCS: one SQLite file shared by the members on one host.
 
 import Glibc
 import Logging
@@ -9,7 +9,7 @@ import PatroniPorts
 import PatroniSupport
 import SystemPackage
 
-/// Keys and sessions in a file. All blocking work runs on this actor's own thread.
+/// Keeps keys and sessions in a file. All blocking work runs on this actor's dedicated thread.
 actor EmbeddedBackend: KeyBackend {
     nonisolated let kind = "embedded"
     nonisolated let abilities: StoreAbilities = .transactions
@@ -26,7 +26,7 @@ actor EmbeddedBackend: KeyBackend {
     let news: AsyncStream<StoreChange>.Continuation
     var session = KeySession<Int64>(StoreTimings())
     var connection: EmbeddedFile?
-    /// Marks the sessions of this boot: the expiry times of earlier boots mean nothing now.
+    /// Identifies the current boot. Expiry times from earlier boots are meaningless.
     let boot: String
     /// The keys at the last comparison.
     var lastSeen: [String: StoredKey]?
@@ -37,21 +37,21 @@ actor EmbeddedBackend: KeyBackend {
     init(path: FilePath, cluster: ClusterPath, owner: String, isControl: Bool, time: any TimeSource, logger: Logger) {
         self.path = path
         self.cluster = cluster
-        // Unique for each process, so that no session is taken for another process's.
+        // The owner is unique per process, so that a session is never mistaken for that of another process.
         self.owner = "\(owner)/\(getpid())/\(time.now.nanoseconds)"
         self.isControl = isControl
         self.time = time
         self.logger = logger
         boot = (try? FileReading.text("/proc/sys/kernel/random/boot_id")) ?? "unknown"
-        // A reader that sleeps loses the oldest news; any later one makes it read everything anyway.
+        // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
         (changes, news) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
     deinit { news.finish() }
 
-    // MARK: reading and writing
+    // MARK: Reading and writing
 
-    /// Reads the file every time, so that the answer is always the newest.
+    /// Reads the file on every call, so the result is always current.
     nonisolated func readAll(
         isNewest: Bool, by deadline: Moment
     ) async throws(StoreFailure) -> [String: StoredKey] {
@@ -93,7 +93,7 @@ actor EmbeddedBackend: KeyBackend {
         }
     }
 
-    // MARK: the leader key
+    // MARK: Leader key
 
     nonisolated func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer {
         await leading(name, .race, by: deadline)
@@ -103,7 +103,8 @@ actor EmbeddedBackend: KeyBackend {
         await leading(name, .renewal, by: deadline)
     }
 
-    /// Taking and renewing differ in one case only: a free key is taken in a race, and not by a renewal.
+    /// Acquires or renews the leader lock. The only difference is that a leader race takes a free lock and a renewal
+    /// does not.
     private nonisolated func leading(
         _ name: String, _ claim: LeaderClaim, by deadline: Moment
     ) async -> LeaderKeyAnswer {
@@ -142,7 +143,7 @@ actor EmbeddedBackend: KeyBackend {
         }
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     func use(_ timings: StoreTimings) { session.use(timings, keepsSession: true) }
 
@@ -153,9 +154,9 @@ actor EmbeddedBackend: KeyBackend {
         news.finish()
     }
 
-    // MARK: getting onto the thread and off it in time
+    // MARK: Running on the dedicated thread with a deadline
 
-    /// Runs `work` on the thread; the caller is released at the deadline even if the disk hangs.
+    /// Runs `work` on the dedicated thread. The call returns by the deadline even if the disk hangs.
     private nonisolated func onTime<Value: Sendable>(
         _ deadline: Moment, _ work: @escaping @Sendable (isolated EmbeddedBackend) throws(StoreFailure) -> Value
     ) async throws(StoreFailure) -> Value {
@@ -169,7 +170,7 @@ actor EmbeddedBackend: KeyBackend {
     private func run<Value>(
         _ deadline: Moment, _ work: (isolated EmbeddedBackend) throws(StoreFailure) -> Value
     ) -> Result<Value, StoreFailure> {
-        // Work that waited too long behind other work must not be done late: its caller has been told that it failed.
+        // Work that was queued past its deadline must not run, because its caller has already received a failure.
         guard time.now < deadline else {
             return .failure(StoreFailure(.unavailable, "embedded store \(path): no time left"))
         }
@@ -178,7 +179,7 @@ actor EmbeddedBackend: KeyBackend {
 
     private typealias Work<Value> = @Sendable (isolated EmbeddedBackend, SQLiteConnection) throws(SQLiteError) -> Value
 
-    /// Runs `work` on the thread, in one transaction.
+    /// Runs `work` in one transaction on the dedicated thread.
     private nonisolated func transacting<Value: Sendable>(
         _ deadline: Moment, _ work: @escaping Work<Value>
     ) async throws(StoreFailure) -> Value {

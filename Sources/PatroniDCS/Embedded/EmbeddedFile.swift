@@ -1,4 +1,4 @@
-// The database file: creates and opens it, and notices when it was removed or replaced.
+// Creates and opens the SQLite file, and detects when it has been removed or replaced.
 
 import CSQLite
 import Glibc
@@ -7,13 +7,13 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// An open store file with its tables.
+/// An open DCS file whose tables exist.
 struct EmbeddedFile {
     let connection: SQLiteConnection
     private let path: FilePath
     private let identity: Identity
 
-    /// Identifies the file that a path leads to.
+    /// Identifies the file that a path refers to.
     private struct Identity: Equatable {
         var device: UInt64
         var inode: UInt64
@@ -26,7 +26,8 @@ struct EmbeddedFile {
         }
     }
 
-    /// Makes the file, readable by its owner only, if it is not there; `wait` bounds waiting for other processes.
+    /// Opens the file. A missing file is created, readable only by its owner. `wait` limits how long to wait for other
+    /// processes.
     init(path: FilePath, wait: Duration) throws(StoreFailure) {
         if let problem = Self.create(path) {
             let kind: StoreFailure.Kind = problem == Errno(EACCES) || problem == Errno(EROFS) ? .denied : .unreachable
@@ -47,15 +48,16 @@ struct EmbeddedFile {
         self.identity = identity
     }
 
-    /// Makes the file where there is none; the problem when it can't be used.
+    /// Creates the file if it does not exist. Returns an error if the file is not usable.
     ///
-    /// A file that exists is never opened here: Linux drops all locks of a process on a file when the process closes any of its
-    /// descriptors. Another process would then take SQLite's WAL for abandoned and delete it, with this process still writing there.
+    /// An existing file is never opened here, because Linux releases all of a process's locks on a file when the
+    /// process closes any descriptor for it. Another process would then treat SQLite's WAL as abandoned and delete it
+    /// while this process is still writing to it.
     private static func create(_ path: FilePath) -> PatroniPlatform.Errno? {
         var descriptor = open(path.string, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         if descriptor < 0, Errno.last == Errno(EEXIST) {
             if access(path.string, R_OK | W_OK) == 0 { return nil }
-            // A symbolic link to a file that is still to be made.
+            // The path is a symbolic link to a file that does not exist yet.
             if Errno.last == Errno(ENOENT) { descriptor = open(path.string, O_RDWR | O_CREAT | O_CLOEXEC, 0o600) }
         }
         guard descriptor >= 0 else { return Errno.last }
@@ -63,13 +65,13 @@ struct EmbeddedFile {
         return nil
     }
 
-    /// False when the file was removed or replaced: other members would not see what is written here.
+    /// False if the file was removed or replaced. Other members would then not see this process's writes.
     var isStillThere: Bool { Identity(path) == identity }
 
     private static let formatVersion: Int64 = 1
 
-    /// Turning on SQLite's WAL mode fails at once while another member does the same, whatever the busy timeout says. So it
-    /// is tried again: members that start together must not fail.
+    /// Prepares the database with retries, so that members can start simultaneously. Enabling SQLite's WAL mode fails
+    /// immediately, regardless of the busy timeout, while another member is enabling it.
     private static func prepare(_ connection: SQLiteConnection, wait: Duration) throws(SQLiteError) {
         var attempts = max(1, wait.inNanoseconds / 10_000_000)
         while true {
@@ -83,7 +85,8 @@ struct EmbeddedFile {
     }
 
     private static func prepare(_ connection: SQLiteConnection) throws(SQLiteError) {
-        // A small cache: a cluster is a few kilobytes. A commit reaches the disk before it is reported.
+        // The cache is small because a cluster takes only a few kilobytes. A commit is flushed to disk before it is
+        // acknowledged.
         try connection.execute("PRAGMA cache_size = -128")
         _ = try connection.query("PRAGMA journal_mode = WAL") { $0.text(0) }
         try connection.execute("PRAGMA synchronous = FULL")
@@ -104,7 +107,7 @@ struct EmbeddedFile {
             path TEXT PRIMARY KEY, value TEXT NOT NULL, version INTEGER NOT NULL, session INTEGER
         ) WITHOUT ROWID
         """,
-        // Times are nanoseconds of CLOCK_BOOTTIME, which mean nothing after the next boot.
+        // Times are CLOCK_BOOTTIME nanoseconds, which are meaningless after a reboot.
         """
         CREATE TABLE IF NOT EXISTS sessions (
             id INTEGER PRIMARY KEY AUTOINCREMENT, boot TEXT NOT NULL, expires INTEGER NOT NULL, owner TEXT NOT NULL

@@ -1,4 +1,4 @@
-// One connection to an SQLite file. Blocking: it belongs to an actor with a thread of its own.
+// A connection to an SQLite file. Its calls block, so it is owned by an actor with a dedicated thread.
 
 import CSQLite
 import Glibc
@@ -11,7 +11,7 @@ struct SQLiteError: Error, Sendable {
     var code: Int32
     var message: String
 
-    /// The file can't be used through this connection any more.
+    /// Whether the connection is unusable after this error.
     var spoilsConnection: Bool {
         [SQLITE_IOERR, SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_CANTOPEN, SQLITE_READONLY].contains(code)
     }
@@ -38,7 +38,7 @@ enum SQLiteValue {
     case null
 }
 
-/// The current row of a query; columns count from zero.
+/// The current row of a query. Column indexes start at zero.
 struct SQLiteRow {
     fileprivate let statement: OpaquePointer
 
@@ -70,7 +70,7 @@ final class SQLiteConnection {
         sqlite3_close_v2(handle)
     }
 
-    /// How long to wait for a lock that another process holds.
+    /// Sets how long to wait for a lock that another process holds.
     func setBusyTimeout(_ duration: Duration) {
         sqlite3_busy_timeout(handle, Int32(clamping: max(0, duration.inNanoseconds / 1_000_000)))
     }
@@ -114,7 +114,7 @@ final class SQLiteConnection {
         }
     }
 
-    /// Each statement is prepared once: there are only a few.
+    /// Returns the prepared statement for `sql`. All statements are cached, because there are only a few.
     private func prepared(_ sql: String) throws(SQLiteError) -> OpaquePointer {
         if let statement = statements[sql] { return statement }
         var statement: OpaquePointer?

@@ -1,4 +1,4 @@
-// Calls to etcd's first API, v2, on whichever server answers (DCS-062 to DCS-064, DCS-072 to DCS-081).
+// Sends requests to etcd's v2 API on any server that responds (DCS-062 to DCS-064, DCS-072 to DCS-081).
 
 import Logging
 import PatroniClusterModel
@@ -9,19 +9,20 @@ import PatroniSupport
 
 struct Etcd2Answer: Sendable {
     var json: JSON
-    /// The store's index when the server answered.
+    /// The etcd index at the time of the response.
     var index: Int64
 
-    /// 100: no such key. 101 and 105: a condition did not hold. 401: the history does not reach back that far.
+    /// The etcd error code: 100 for a missing key, 101 and 105 for a failed condition, and 401 if the requested history
+    /// is no longer available.
     var code: Int? { json["errorCode"]?.int.map { Int($0) } }
     var isMissing: Bool { code == 100 }
 }
 
 struct Etcd2Call: Sendable {
     var method = HTTPRequest.Method.get
-    /// Behind `/v2/`, escaped.
+    /// The URL-escaped path relative to `/v2/`.
     var path: String
-    /// Sent in the address, or in the body of a PUT.
+    /// The parameters, sent in the body of a PUT request and in the query string otherwise.
     var fields: [(name: String, value: String)] = []
 }
 
@@ -43,7 +44,7 @@ actor Etcd2Gateway: EtcdClient {
 
     func close() async { await http.shutdown() }
 
-    /// Uses new credentials and certificates from now on. Returns what is wrong with them.
+    /// Applies new credentials and certificates. Returns an error message on failure.
     func follow(_ new: Etcd3Settings) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
@@ -65,7 +66,7 @@ actor Etcd2Gateway: EtcdClient {
         try? await ask(Etcd2Call(path: "members"), at: hosts.current, by: deadline).json["members"]
     }
 
-    /// One attempt, at the server in use or `offset` places behind it.
+    /// Sends a request once, to the server `offset` positions after the current one.
     func ask(_ call: Etcd2Call, offset: Int, by deadline: Moment) async throws(RequestFailure) -> Etcd2Answer {
         try await ask(call, at: hosts.behind(offset), by: deadline)
     }
@@ -89,7 +90,7 @@ actor Etcd2Gateway: EtcdClient {
             throw .refused(
                 StoreFailure(
                     .denied, "etcd \(host): it doesn't serve its old API v2 (--enable-v2): use the section etcd3"))
-        // etcd's servers are electing a leader, or were during the call.
+        // The etcd servers are electing a leader, or were doing so during the request.
         case (_, 300?), (_, 301?), (500..., _): throw .unknown(StoreFailure(.unavailable, told))
         default: throw .refused(StoreFailure(.protocolViolation, told))
         }

@@ -1,4 +1,4 @@
-// etcd's first API as a KeyServer (DCS-062 to DCS-072). Patroni's section `etcd` means it.
+// Implements `KeyServer` with etcd's v2 API (DCS-062 to DCS-072), which the `etcd` configuration section selects.
 
 import Logging
 import PatroniClusterModel
@@ -10,9 +10,9 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// In this API every key has a ttl of its own, and there are no leases for several keys. So a session exists in this process
-/// only: it lives as long as all keys that were written under it are renewed in time. Nor are there transactions: keys that
-/// belong together are written one after the other.
+/// The v2 API has a TTL per key and no leases that cover several keys. A session therefore exists only in this process,
+/// and it is valid as long as all keys written under it are renewed in time. The API has no transactions either, so
+/// related keys are written sequentially.
 final class Etcd2Server: KeyServer {
     let kind = "etcd"
     let provesCopies = false
@@ -24,12 +24,12 @@ final class Etcd2Server: KeyServer {
     private let time: any TimeSource
 
     private struct Session {
-        /// Nil: there is no session.
+        /// The session ID, or nil if there is no session.
         var id: String?
         var ttl = Duration.zero
         /// The keys written under the session, with their values.
         var keys: [String: String] = [:]
-        /// Numbers the sessions.
+        /// The number of sessions created so far.
         var count = 0
 
         mutating func begin(_ ttl: Duration) -> String {
@@ -40,7 +40,7 @@ final class Etcd2Server: KeyServer {
 
     private let state = Mutex(Session())
     private var session: Session { state.withLock { $0 } }
-    /// How long a request for changes may wait: proxies and firewalls forget idle connections.
+    /// The timeout of a watch request. It is limited because proxies and firewalls drop idle connections.
     private static let patience: Duration = .seconds(60)
 
     init(_ gateway: Etcd2Gateway, path: ClusterPath, time: any TimeSource) {
@@ -51,20 +51,22 @@ final class Etcd2Server: KeyServer {
 
     var generation: Int { get async { await gateway.generation } }
 
-    /// `/v2/keys/service/demo/leader`; the folder for the empty key.
+    /// Returns the request path of a key, as in `/v2/keys/service/demo/leader`. The empty key selects the cluster
+    /// directory.
     private func address(_ key: String) -> String {
         let full = path.full(key)
         return "keys" + (full.hasSuffix("/") ? String(full.dropLast()) : full).urlEscaped()
     }
 
-    // MARK: sessions
+    // MARK: Sessions
 
     func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
         let validity = Duration.seconds(max(1, ttl.wholeSeconds))
         return SessionGrant(id: state.withLock { $0.begin(validity) }, validity: validity, revision: nil)
     }
 
-    /// Renews every key, the leader key only while it is ours. A refresh wakes no watcher.
+    /// Refreshes every key of the session, and the leader key only if it still names this member. A refresh does not
+    /// trigger watches.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(StoreFailure) -> SessionGrant? {
@@ -74,24 +76,24 @@ final class Etcd2Server: KeyServer {
             var fields = [
                 (name: "ttl", value: String(current.ttl.wholeSeconds)), ("refresh", "true"), ("prevExist", "true"),
             ]
-            // Only the leader key is compared: no other member writes this member's own key, and its value may be changing
-            // right now.
+            // Only the value of the leader key is compared. No other member writes this member's key, and its value
+            // might be changing concurrently.
             if key == ClusterKey.leader { fields.append(("prevValue", value)) }
             let answer = try await gateway.call(
                 Etcd2Call(method: .put, path: address(key), fields: fields), isUrgent: isUrgent, by: deadline)
             let isAlive = state.withLock { session in
-                // An error means nothing when another call of this process has given up or rewritten the key meanwhile.
+                // An error is ignored if a concurrent call in this process has released or rewritten the key.
                 guard session.id == id, session.keys[key] == value, answer.code != nil else { return session.id == id }
                 session.id = nil
                 return false
             }
             if !isAlive { return nil }
         }
-        // Every renewal gives its key another version, so a revision would tell of nothing but renewals.
+        // Every renewal changes the index of its key, so a revision would reflect only renewals.
         return SessionGrant(id: id, validity: current.ttl, revision: nil)
     }
 
-    // MARK: reading
+    // MARK: Reading
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
         var fields = [(name: "recursive", value: "true")]
@@ -110,8 +112,9 @@ final class Etcd2Server: KeyServer {
         return KeyReading(keys: keys, revision: answer.index)
     }
 
-    /// A key with a ttl hangs on a session: on ours, if the value is what we wrote. Its version is the revision that created
-    /// it, because each renewal changes the modified index and is no news.
+    /// Parses a key. A key with a TTL is treated as attached to this client's session if it has the value that this
+    /// client wrote. Its version is its creation index, because every renewal changes the modified index without
+    /// changing the value.
     private func key(_ node: JSON) -> (key: String, found: FoundKey)? {
         guard let name = node["key"]?.string.flatMap(path.relative), let modified = node["modifiedIndex"]?.int else {
             return nil
@@ -129,9 +132,10 @@ final class Etcd2Server: KeyServer {
         )
     }
 
-    // MARK: writing
+    // MARK: Writing
 
-    /// The key with the condition decides. Its deletion comes last: members that see it find everything else written.
+    /// The operation on the conditional key determines the outcome. If it is a deletion, it runs last, so that members
+    /// that see the deletion also see the other writes.
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
         func isDecisive(_ operation: KeyWrite.Operation) -> Bool {
             write.condition != .always && operation.key == write.key
@@ -166,11 +170,11 @@ final class Etcd2Server: KeyServer {
         case .absent: return [("prevExist", "false")]
         case .value(let value): return [("prevValue", value)]
         case .version(let version):
-            // Zero would match any version; no key has the largest.
+            // Zero would match any version, whereas no key has the maximum index.
             let none = [(name: "prevIndex", value: String(Int64.max))]
             guard let number = version.number, number > 0 else { return none }
             guard write.key == ClusterKey.leader else { return [("prevIndex", String(number))] }
-            // The version shown is that of the key's creation; etcd compares that of the last renewal.
+            // The reported version is the creation index of the key, but etcd compares the index of the last renewal.
             let node = try await node(write.key, isUrgent, deadline)
             guard let node, key(node)?.found.stored.version == version, let last = node["modifiedIndex"]?.int else {
                 return none
@@ -209,7 +213,7 @@ final class Etcd2Server: KeyServer {
         try await node(key, isUrgent, deadline).flatMap(self.key)?.found
     }
 
-    // MARK: news
+    // MARK: Watching
 
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
@@ -225,11 +229,11 @@ final class Etcd2Server: KeyServer {
             do throws(RequestFailure) {
                 answer = try await gateway.ask(call, offset: attempt, by: asked + Self.patience)
             } catch {
-                // No change during the whole wait: a server that is gone breaks the connection sooner.
+                // A full timeout means that nothing changed. A server that is down closes the connection sooner.
                 guard time.now - asked >= Self.patience, take(.progress) else { throw error.failure }
                 continue
             }
-            // etcd keeps the last thousand events, and other clients have written more since.
+            // etcd keeps only the last 1000 events, and other clients have written more than that.
             if answer.code == 401 {
                 _ = take(.ended(reason: "its history does not reach back", isCompacted: true))
                 return
@@ -246,7 +250,7 @@ final class Etcd2Server: KeyServer {
         }
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     func use(_ timings: StoreTimings) async {}
     func close() async { await gateway.close() }

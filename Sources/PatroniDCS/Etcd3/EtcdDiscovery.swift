@@ -1,4 +1,4 @@
-// Finds etcd's servers by the SRV records of a domain (DCS-078).
+// Discovers etcd servers through the SRV records of a domain (DCS-078).
 
 import Logging
 import PatroniClusterModel
@@ -13,27 +13,27 @@ struct EtcdDiscovery: Sendable {
     let domain: ServiceDomain
     let time: any TimeSource
     private let find: Finder
-    /// Servers are looked up at first, and whenever none of them has answered (DCS-077).
+    /// Whether a lookup is needed. That is the case initially and whenever no server has responded (DCS-077).
     var isDue = true
 
-    /// Nil when the configuration names no domain.
+    /// Fails if the configuration specifies no domain.
     init?(_ settings: Etcd3Settings, time: any TimeSource, find: @escaping Finder = { ServiceRecord.find($0) }) {
         guard let domain = settings.discovery else { return nil }
         (self.domain, self.time, self.find) = (domain, time, find)
     }
 
-    /// The failure of a call when no server is known.
+    /// The error to report when no server is known.
     var failure: StoreFailure {
         StoreFailure(.unreachable, "no SRV record of \(domain.name) names an etcd server: check srv and srv_suffix")
     }
 
-    /// The first service that has records counts: etcd's names for its clients, their shorter forms, and then the names of
-    /// its peers, which know where clients are served.
+    /// The SRV service names in order of preference: etcd's client services, their short forms, and the peer services,
+    /// whose servers can list the client URLs. The first service that has records is used.
     private static let services = [
         "etcd-client-ssl", "etcd-client", "etcd-ssl", "etcd", "etcd-server-ssl", "etcd-server",
     ]
 
-    /// Base addresses; empty when nothing was found by the deadline.
+    /// Returns the base URLs of the servers, or an empty array if none was found by the deadline.
     func servers(by deadline: Moment) async -> [String] {
         for service in Self.services where time.now < deadline {
             let suffix = domain.suffix.map { "-\($0)" } ?? ""
@@ -47,8 +47,8 @@ struct EtcdDiscovery: Sendable {
         return []
     }
 
-    /// Any peer knows the addresses of all. Its certificate is made for other peers: it isn't verified, and nothing secret is
-    /// sent.
+    /// Queries the peers for the client URLs of all members. A peer certificate is issued for other peers, so it is not
+    /// verified and no secret is sent.
     private func clientAddresses(from peers: [String], by deadline: Moment) async -> [String] {
         var tls = ClientTLSSettings()
         tls.verifiesServer = false

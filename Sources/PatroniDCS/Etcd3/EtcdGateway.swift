@@ -1,4 +1,5 @@
-// Calls to an etcd cluster by its v3 API: logs in, finds the right path, and notices a server that is cut off.
+// Sends requests to etcd's v3 API. It authenticates, determines the API prefix, and detects servers isolated by a
+// network partition.
 
 import Logging
 import PatroniClusterModel
@@ -11,7 +12,8 @@ import SystemPackage
 
 struct EtcdAnswer: Sendable {
     var json: JSON
-    /// The lease on which a key was to hang has ended: the only refusal that a caller can use.
+    /// Whether the lease to which a key was to be attached has expired. This is the only etcd error that callers
+    /// handle.
     var isLeaseLost = false
 }
 
@@ -21,18 +23,19 @@ actor EtcdGateway: EtcdClient {
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     private(set) var settings: Etcd3Settings
-    /// The login before the last reload: it is used until the new one works, so that password and file may change in any
-    /// order.
+    /// The credentials from before the last reload. They are used until the new ones work, so that the password in etcd
+    /// and the configuration file can be changed in either order.
     private var formerCredentials: Credentials?
     var hosts: EtcdHosts
     /// `/v3`, or the prefix of older servers (DCS-086).
     private var apiPrefix: String?
     private var token: String?
-    /// An answer with a lower term comes from a server that has lost touch with the others (DCS-108).
+    /// The response header with the highest Raft term. A response with a lower term comes from an isolated server
+    /// (DCS-108).
     private var newest: EtcdHeader?
-    /// Such an answer has come since the last good one.
+    /// Whether a response with a lower term has arrived since the last valid response.
     private var hasSeenOldTerm = false
-    /// Counts changes of the servers' leader, as far as their answers show them, and rebuilt clusters.
+    /// Counts the etcd leader changes seen in responses, and rebuilds of the etcd cluster.
     private(set) var term = 0
     /// Where this node's ``EtcdMembership`` is stored. Nil for clients that do not act as a member.
     private let membershipFile: FilePath?
@@ -41,7 +44,7 @@ actor EtcdGateway: EtcdClient {
     /// server responds, and when it needs a new lease.
     private var isMembershipVerified = false
 
-    /// `discovery`: for a name server that isn't the system's.
+    /// `discovery` overrides the default discovery, to use a name server other than the system's.
     init(
         settings: Etcd3Settings, seed: Int, time: any TimeSource, logger: Logger, discovery: EtcdDiscovery? = nil,
         membershipFile: FilePath? = nil
@@ -59,9 +62,9 @@ actor EtcdGateway: EtcdClient {
     func use(_ timings: StoreTimings) { hosts.announcementLifetime = timings.ttl * 10 }
     func close() async { await http.shutdown() }
 
-    // MARK: calls
+    // MARK: Requests
 
-    /// Posts `body` to `path` (`kv/range`).
+    /// Posts `body` to an API path such as `kv/range`.
     func call(
         _ path: String, _ body: JSONObject, isUrgent: Bool = true, by deadline: Moment
     ) async throws(StoreFailure) -> Answered<EtcdAnswer> {
@@ -81,7 +84,7 @@ actor EtcdGateway: EtcdClient {
         return answer
     }
 
-    /// Opens a streaming answer at the current server, or at the one `offset` places behind it.
+    /// Opens a streaming response from the server `offset` positions after the current one.
     func open(
         _ path: String, _ body: JSONObject, offset: Int, headBy deadline: Moment
     ) async throws(StoreFailure) -> HTTPStream {
@@ -98,7 +101,7 @@ actor EtcdGateway: EtcdClient {
         try? await attempt(hosts.current, "cluster/member/list", [:], by: deadline).get()["members"]
     }
 
-    /// The token is no longer valid.
+    /// Discards the token after it has become invalid.
     func forgetToken() { token = nil }
 
     private func failure(_ refusal: EtcdRefusal, _ host: String) -> StoreFailure {
@@ -113,9 +116,9 @@ actor EtcdGateway: EtcdClient {
             "etcd3 \(host): \(advice ?? refusal.message)")
     }
 
-    // MARK: one attempt
+    // MARK: Single attempts
 
-    /// etcd's result, or its refusal.
+    /// Sends a request once and returns etcd's result or error.
     private func attempt(
         _ host: String, _ path: String, _ body: JSONObject, by deadline: Moment
     ) async throws(RequestFailure) -> Result<JSON, EtcdRefusal> {
@@ -138,7 +141,7 @@ actor EtcdGateway: EtcdClient {
     /// A removed node still has a valid certificate, so the agent itself has to refrain from using etcd.
     private func verifyMembership(at host: String, by deadline: Moment) async throws(RequestFailure) {
         guard !isMembershipVerified, let membershipFile else { return }
-        // If the disk hangs, the last contents apply.
+        // If the disk hangs, the previously read contents are used.
         let limit = time.now + min(.milliseconds(500), (deadline - time.now) / 2)
         if let stored = await offPool(by: limit, time: time, { EtcdMembership.read(membershipFile) }) {
             membership = stored
@@ -156,7 +159,7 @@ actor EtcdGateway: EtcdClient {
                     if case .unknown(let failure, _) = error { throw .notDone(failure) }
                     throw error
                 }
-                // The caller's request deals with an expired token, and the check is repeated.
+                // An expired token is handled by the caller's request, after which this check runs again.
                 guard case .success(let json) = result else { return }
                 list = json
             }
@@ -165,14 +168,14 @@ actor EtcdGateway: EtcdClient {
         isMembershipVerified = true
     }
 
-    /// When all servers that answer have a lower term, the cluster was rebuilt, and none of them is cut off.
+    /// If all responding servers have a lower term, the etcd cluster was rebuilt and none of them is isolated.
     func doubtServers() {
         isMembershipVerified = false
         hosts.reconsider()
         if hasSeenOldTerm { (newest, hasSeenOldTerm, term) = (nil, false, term + 1) }
     }
 
-    /// The request with the right path and token, which are determined at first use.
+    /// Builds a request with the API prefix and the token, both of which are obtained on first use.
     private func request(
         _ host: String, _ path: String, _ body: JSONObject, by deadline: Moment
     ) async throws(RequestFailure) -> HTTPRequest {
@@ -205,7 +208,7 @@ actor EtcdGateway: EtcdClient {
         }
         let text = answer.text.prefix(100).split(separator: "\n").first ?? ""
         let failure = StoreFailure(.unavailable, "etcd3 \(host): status \(answer.status) \(text)")
-        // Not an answer of etcd's: it comes from a proxy, or from a server with another prefix.
+        // This is not an etcd response. It comes from a proxy, or from a server with another API prefix.
         guard answer.status == 404 else { throw .unknown(failure) }
         apiPrefix = nil
         throw .notDone(failure)
@@ -219,7 +222,7 @@ actor EtcdGateway: EtcdClient {
             throw .notDone(StoreFailure(.unreachable, "etcd3 \(error)"))
         }
         let json = answer.json
-        // The cluster's version counts, which is its oldest server's. It is "not_decided" in the first moments.
+        // Use the cluster version, which is that of the oldest server. It is "not_decided" shortly after startup.
         if let text = json?["etcdcluster"]?.string ?? json?["etcdserver"]?.string,
             let prefix = Self.prefix(forVersion: text)
         {
@@ -236,9 +239,9 @@ actor EtcdGateway: EtcdClient {
         return numbers[1] == 3 ? "/v3beta" : "/v3alpha"
     }
 
-    // MARK: the login
+    // MARK: Authentication
 
-    /// Returns an empty token when the cluster requires no login.
+    /// Returns a token, which is empty if the etcd cluster does not require authentication.
     private func logIn(_ host: String, by deadline: Moment) async throws(RequestFailure) -> String {
         guard let credentials = settings.credentials else { return "" }
         do throws(RequestFailure) {
@@ -255,7 +258,7 @@ actor EtcdGateway: EtcdClient {
         _ host: String, as credentials: Credentials, by deadline: Moment
     ) async throws(RequestFailure) -> String {
         let body: JSONObject = ["name": .string(credentials.username), "password": .string(credentials.password)]
-        // Without the old token: etcd would refuse it before it checks the password.
+        // Omit the old token, because etcd would reject it before checking the password.
         switch try await post(request(host, "auth/authenticate", body, as: nil), host, by: deadline) {
         case .success(let json): return json["token"]?.string ?? ""
         case .failure(let refusal) where refusal.saysLoginIsOff: return ""
@@ -263,12 +266,12 @@ actor EtcdGateway: EtcdClient {
         }
     }
 
-    /// Uses new credentials and certificates from now on. Calls under way go on, and the old login is kept until the new one
-    /// works. Returns what is wrong.
+    /// Applies new credentials and certificates. Running requests continue, and the old credentials are kept until the
+    /// new ones work. Returns an error message on failure.
     func follow(_ new: Etcd3Settings, by deadline: Moment) async -> String? {
         do throws(HTTPFailure) { try await http.use(new.tls) } catch { return "\(error)" }
         settings.tls = new.tls
-        // A reload often follows a change of etcd's members, so the next call asks for them.
+        // A reload often follows a change in etcd membership, so the next request refreshes the member list.
         hosts.reconsider()
         guard new.credentials != settings.credentials else { return nil }
         formerCredentials = formerCredentials ?? settings.credentials
@@ -285,7 +288,8 @@ actor EtcdGateway: EtcdClient {
 extension EtcdRefusal {
     var saysLoginIsOff: Bool { message.contains("authentication is not enabled") }
 
-    /// Nil when etcd has decided; otherwise another server, or the same one later, may do better (DCS-106).
+    /// Returns a retryable failure if another server or a later attempt might succeed, or nil if the error is final
+    /// (DCS-106).
     func problem(_ host: String) -> RequestFailure? {
         let failure = StoreFailure(.unavailable, "etcd3 \(host): \(message)")
         switch code {

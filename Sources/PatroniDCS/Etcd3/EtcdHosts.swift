@@ -1,25 +1,26 @@
-// Which etcd servers there are, and which one is asked first: the same for both of etcd's APIs.
+// Tracks the known etcd servers and the order in which they are tried, for both etcd APIs.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// The list of base addresses and the one that works.
+/// The base URLs of the servers, and the one currently in use.
 struct EtcdHosts: Sendable {
-    /// From the configuration, or from DNS discovery.
+    /// The URLs from the configuration or from DNS discovery.
     private(set) var configured: [String]
     /// The addresses to try, in this order.
     private(set) var list: [String]
     private(set) var current: String
-    /// Counts how often ``current`` changed: streams move with it.
+    /// The number of times that ``current`` has changed. Watch streams reconnect when it changes.
     private(set) var generation = 0
     private let number: Int
-    /// Where addresses are looked up, when the configuration names a domain.
+    /// The DNS discovery, if the configuration specifies a domain.
     var discovery: EtcdDiscovery?
     private let usesFixedList: Bool
     private var announcedAt: Moment?
-    /// How long the addresses count that the servers have announced; nil: for as long as the server in use answers.
+    /// How long the addresses advertised by the servers remain valid. If nil, they are valid for as long as the current
+    /// server responds.
     var announcementLifetime: Duration?
 
     init(_ settings: Etcd3Settings, startingAt number: Int, discovery: EtcdDiscovery? = nil) {
@@ -33,12 +34,13 @@ struct EtcdHosts: Sendable {
         begin()
     }
 
-    /// Members begin at different servers, so that not all depend on the first.
+    /// Members start with different servers, so that they do not all depend on the first one.
     private mutating func begin() {
         if !configured.isEmpty { current = configured[abs(number % configured.count)] }
     }
 
-    /// Addresses from DNS replace the configured ones, which may belong to another cluster and count only when DNS has none.
+    /// Replaces the configured addresses with those from DNS. The configured ones might belong to another cluster and
+    /// are used only if DNS returns none.
     mutating func discovered(_ addresses: [String]) {
         if addresses.isEmpty { return }
         let announced = list.filter { !configured.contains($0) }
@@ -47,20 +49,20 @@ struct EtcdHosts: Sendable {
         if !list.contains(current) { begin() }
     }
 
-    /// All addresses, the working one first, the others in the list's order behind it.
+    /// All addresses in list order, rotated so that the current one comes first.
     var inOrder: [String] {
         guard let start = list.firstIndex(of: current) else { return list }
         return Array(list[start...] + list[..<start])
     }
 
-    /// The working one, or the one `offset` places behind it.
+    /// Returns the address `offset` positions after the current one.
     func behind(_ offset: Int) throws(RequestFailure) -> String {
         let order = inOrder
         if order.isEmpty { throw .notDone(StoreFailure(.unreachable, "etcd: no server is known yet")) }
         return order[offset % order.count]
     }
 
-    /// This server answered: it is asked first from now on.
+    /// Makes a server that has responded the first one to try.
     mutating func pin(_ host: String) {
         if host == current { return }
         current = host
@@ -68,7 +70,7 @@ struct EtcdHosts: Sendable {
         announcedAt = nil
     }
 
-    /// Is it time to ask for the addresses of all servers (DCS-076)? True once for each time.
+    /// Returns true if the member list is due for a refresh (DCS-076), and records that the refresh has started.
     mutating func beginsAnnouncement(at now: Moment) -> Bool {
         if usesFixedList { return false }
         if let announcedAt, announcementLifetime.map({ now - announcedAt < $0 }) ?? true { return false }
@@ -76,39 +78,39 @@ struct EtcdHosts: Sendable {
         return true
     }
 
-    /// The servers have announced their addresses.
+    /// Replaces the addresses with those that the servers advertise.
     mutating func learn(_ announced: [String]) {
         let addresses = announced.filter { $0.hasPrefix("http://") || $0.hasPrefix("https://") }
             .map { $0.hasSuffix("/") ? String($0.dropLast()) : $0 }.unique
         if addresses.isEmpty { return }
         list = addresses
-        // A working connection is kept, even if the server announces another address.
+        // A working connection is kept, even if the server advertises another address.
         if !list.contains(current) { list.append(current) }
     }
 
-    /// No server answered: the configured addresses are tried again, and those that DNS has now (DCS-077).
+    /// Adds the configured addresses again and schedules a DNS lookup, after no server has responded (DCS-077).
     mutating func reconsider() {
         list = (configured + list).unique
         discovery?.isDue = true
         announcedAt = nil
     }
 
-    /// The addresses for clients in a list of etcd's members. A learner serves none.
+    /// Returns the client URLs in an etcd member list. Learners are omitted, because they do not serve clients.
     static func clientAddresses(_ members: JSON?) -> [String] {
         (members?.array ?? []).filter { $0["isLearner"] != true }.flatMap { $0["clientURLs"]?.array ?? [] }
             .compactMap(\.string)
     }
 }
 
-/// A gateway to etcd's servers, by either API.
+/// A client for either etcd API.
 protocol EtcdClient: StoreGateway where Server == String {
     var hosts: EtcdHosts { get set }
-    /// The list of members that the servers keep.
+    /// Returns etcd's member list.
     func members(by deadline: Moment) async -> JSON?
 }
 
 extension EtcdClient {
-    /// As Patroni divides its time (DCS-081).
+    /// The timeout is divided among attempts in the same way as in Patroni (DCS-081).
     static var tries: [Int] { [3, 2, 1] }
     var generation: Int { hosts.generation }
 
@@ -124,7 +126,7 @@ extension EtcdClient {
     func prefer(_ host: String) { hosts.pin(host) }
     func doubtServers() { hosts.reconsider() }
 
-    /// Asks in the background for the addresses of all servers, when that is due.
+    /// Refreshes the server addresses in the background if a refresh is due.
     func learnMembers() {
         guard hosts.beginsAnnouncement(at: time.now) else { return }
         Task { hosts.learn(EtcdHosts.clientAddresses(await members(by: time.now + .seconds(3)))) }

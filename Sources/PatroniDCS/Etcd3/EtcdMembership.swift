@@ -21,7 +21,7 @@ package struct EtcdMembership: Sendable, Equatable {
         FilePath("/var/lib/patroni").appending("\(scope).membership.json")
     }
 
-    /// Nil on a node that has no etcd member of its own. Blocking.
+    /// Reads the membership file, or returns nil on a node that runs no etcd member. This call blocks.
     package static func read(_ path: FilePath) -> EtcdMembership? {
         guard let json = try? JSON.parse(try FileReading.bytes(path)), let clusterID = json["cluster_id"]?.string,
             let memberID = json["member_id"]?.string, let peerURL = json["peer_url"]?.string

@@ -1,11 +1,11 @@
-// etcd's JSON gateway: what requests look like and how answers are read (DCS-088 to DCS-094).
+// The request and response formats of etcd's JSON gateway (DCS-088 to DCS-094).
 
 import PatroniClusterModel
 import PatroniDCSCore
 import PatroniHTTP
 import PatroniSupport
 
-/// The bodies of requests. Keys and values are base64.
+/// Builds request bodies. Keys and values are Base64-encoded.
 enum EtcdRequest {
     static func key(_ path: String) -> JSONObject { ["key": .string(Base64.encode(path))] }
 
@@ -13,14 +13,14 @@ enum EtcdRequest {
         ["key": .string(Base64.encode(path.prefix)), "range_end": .string(Base64.encode(path.end))]
     }
 
-    /// A serializable answer comes from the asked server alone, and may be a little outdated.
+    /// A serializable read is served by a single server and might be slightly stale.
     static func range(_ path: ClusterPath, isSerializable: Bool) -> JSONObject {
         var body = prefix(path)
         if isSerializable { body["serializable"] = true }
         return body
     }
 
-    /// One key that was written after `revision`, if there is any, and the number of all keys.
+    /// Requests at most one key written after `revision`, and the total number of keys.
     static func changes(_ path: ClusterPath, after revision: Int64) -> JSONObject {
         var body = prefix(path)
         body["min_mod_revision"] = .string(String(revision + 1))
@@ -36,7 +36,8 @@ enum EtcdRequest {
         return body
     }
 
-    /// One condition on one key, the operations if it holds, and a read of that key if it doesn't.
+    /// Builds a transaction with one condition on one key. It runs `operations` if the condition holds, and reads that
+    /// key otherwise.
     static func transaction(
         if compare: JSONObject?, then operations: [JSONObject], otherwise: JSONObject
     ) -> JSONObject {
@@ -46,7 +47,7 @@ enum EtcdRequest {
         ]
     }
 
-    /// What has to hold for a transaction's operations.
+    /// Returns the comparison for a transaction, or nil if the write is unconditional.
     static func compare(_ path: String, _ condition: WriteCondition) -> JSONObject? {
         var compare = key(path)
         switch condition {
@@ -72,7 +73,7 @@ enum EtcdRequest {
     }
 }
 
-/// One key as etcd shows it.
+/// A key in an etcd response.
 struct EtcdKey: Sendable, Hashable {
     var path: String
     var value: String
@@ -80,7 +81,7 @@ struct EtcdKey: Sendable, Hashable {
     var modified: Int64
     var lease: String?
 
-    /// Nil when the JSON is no key. etcd leaves out zeros and empty texts (DCS-090).
+    /// Fails if the JSON does not describe a key. etcd omits zeros and empty strings (DCS-090).
     init?(_ json: JSON) {
         guard let path = json["key"]?.string.flatMap(Base64.decode) else { return nil }
         self.path = String(decoding: path, as: UTF8.self)
@@ -93,7 +94,7 @@ struct EtcdKey: Sendable, Hashable {
     var stored: StoredKey { StoredKey(value: value, version: KeyVersion(modified), session: lease) }
 }
 
-/// What every answer begins with.
+/// The header that every etcd response includes.
 struct EtcdHeader: Sendable, Hashable {
     var cluster: String
     var revision: Int64
@@ -107,11 +108,11 @@ struct EtcdHeader: Sendable, Hashable {
     }
 }
 
-/// What became of a transaction.
+/// The result of an etcd transaction.
 struct EtcdTransaction: Sendable {
     var succeeded: Bool
     var revision: Int64
-    /// The key as it was found, when the condition did not hold.
+    /// The current state of the key, if the condition failed.
     var found: EtcdKey?
 
     init(_ json: JSON) {
@@ -123,7 +124,7 @@ struct EtcdTransaction: Sendable {
     }
 }
 
-/// An error as the gateway reports it, in all the forms it has had (DCS-107).
+/// An error from the gateway, in any of the formats that etcd versions have used (DCS-107).
 struct EtcdRefusal: Error, Sendable, Hashable {
     var code: Int
     var message: String
@@ -138,14 +139,14 @@ struct EtcdRefusal: Error, Sendable, Hashable {
 
     var isLeaseLost: Bool { code == EtcdCode.notFound && message.contains("lease not found") }
     var isCompacted: Bool { code == EtcdCode.outOfRange || message.contains("compacted") }
-    /// The token is missing, outdated or lacks a right: a new one may help (DCS-105).
+    /// Whether the token is missing, expired or lacks a permission, so that a new token might help (DCS-105).
     var asksForToken: Bool {
         code == EtcdCode.unauthenticated || code == EtcdCode.permissionDenied || message.contains("user name is empty")
             || message.contains("revision of auth store is old") || message.contains("auth revision")
     }
 }
 
-/// The codes of gRPC that matter here.
+/// The gRPC status codes that this client handles.
 enum EtcdCode {
     static let unknown = 2
     static let deadlineExceeded = 4
@@ -159,6 +160,6 @@ enum EtcdCode {
 }
 
 extension JSON {
-    /// A 64-bit number, which the gateway writes as text.
+    /// A 64-bit integer, which the gateway encodes as a string.
     var number64: Int64? { int ?? string.flatMap { Int64($0) } }
 }

@@ -1,4 +1,4 @@
-// etcd's v3 API as a KeyServer: which call answers which question (DCS-088 to DCS-093).
+// Implements `KeyServer` with etcd's v3 API (DCS-088 to DCS-093).
 
 import Logging
 import PatroniClusterModel
@@ -7,7 +7,7 @@ import PatroniHTTP
 import PatroniPorts
 import PatroniSupport
 
-/// The servers of an etcd cluster, through their JSON gateway.
+/// The servers of an etcd cluster, accessed through their JSON gateway.
 struct EtcdServer: KeyServer {
     let kind = "etcd3"
     let abilities = StoreAbilities.transactions
@@ -19,7 +19,7 @@ struct EtcdServer: KeyServer {
     var term: Int { get async { await gateway.term } }
     let provesCopies = true
 
-    // MARK: leases: renewals bypass the Raft log and go to the leader that the asked server knows
+    // MARK: Leases (renewals bypass the Raft log and are forwarded to the server's last known leader)
 
     func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
         let seconds = max(1, ttl.wholeSeconds)
@@ -41,7 +41,7 @@ struct EtcdServer: KeyServer {
         return SessionGrant(id: id, validity: .seconds(seconds), revision: EtcdHeader(result?["header"])?.revision)
     }
 
-    // MARK: reading
+    // MARK: Reading
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
         let request = EtcdRequest.range(path, isSerializable: !isNewest)
@@ -57,7 +57,7 @@ struct EtcdServer: KeyServer {
         return KeyReading(keys: keys, revision: header.revision)
     }
 
-    /// Not serializable, so a server that has lost the majority can't answer.
+    /// This read is linearizable, so a server that has lost quorum cannot serve it.
     func glance(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyGlance {
         let request = EtcdRequest.changes(path, after: revision)
         let json = try await gateway.call("kv/range", request, isUrgent: isUrgent, by: deadline).json
@@ -66,7 +66,7 @@ struct EtcdServer: KeyServer {
             revision: EtcdHeader(json["header"])?.revision ?? 0)
     }
 
-    // MARK: writing
+    // MARK: Writing
 
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten {
         // One operation without a condition needs no transaction.
@@ -103,7 +103,7 @@ struct EtcdServer: KeyServer {
         return ["request_delete_range": .object(body(operation))]
     }
 
-    // MARK: the stream
+    // MARK: Watching
 
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
@@ -118,13 +118,13 @@ struct EtcdServer: KeyServer {
         } catch {
             throw StoreFailure(.unreachable, "etcd3 \(error)")
         }
-        // An error sent instead of a stream has no line end.
+        // An error that is sent instead of a stream has no trailing newline.
         for message in reader.finish() where !take(meaning(of: message, from: revision)) { return }
     }
 
     private func meaning(of message: EtcdWatchMessage, from revision: Int64) -> KeyMessage {
         switch message {
-        // The server's history is shorter than the revision we know: the watch would be silent until it has caught up.
+        // The server is behind the last known revision, so the watch would report nothing until the server catches up.
         case .created(let reached) where reached > 0 && reached < revision - 1:
             return .ended(reason: "its revision is \(reached), and was \(revision - 1) before", isCompacted: true)
         case .created: return .created
@@ -146,7 +146,7 @@ struct EtcdServer: KeyServer {
         Task { await gateway.forgetToken() }
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     func use(_ timings: StoreTimings) async { await gateway.use(timings) }
     func close() async { await gateway.close() }

@@ -1,22 +1,22 @@
-// From the bytes of a watch's endless answer to messages: one JSON document on every line (DCS-093).
+// Parses the byte stream of a watch into messages. Each line is one JSON document (DCS-093).
 
 import PatroniDCSCore
 import PatroniSupport
 
 /// One message of the stream.
 enum EtcdWatchMessage: Sendable {
-    /// The watch stands; with the revision that the server has reached.
+    /// The watch is established. The value is the server's current revision.
     case created(Int64)
     case events([KeyEvent])
-    /// Nothing changed up to here.
+    /// No key has changed so far.
     case progress
-    /// The server ended the watch. `isCompacted`: its history does not reach back to the requested revision.
+    /// The server ended the watch. `isCompacted` is true if its history no longer includes the requested revision.
     case ended(reason: String, isCompacted: Bool)
     case refused(EtcdRefusal)
     case garbage(String)
 }
 
-/// Reads the messages that are complete.
+/// Buffers the stream and returns complete messages.
 struct EtcdWatchReader: Sendable {
     private let path: ClusterPath
     private var lines = LineReader()

@@ -1,10 +1,11 @@
-// Where the leader's Service points: the subsets of its Endpoints (DCS-166), or EndpointSlices beside a Lease. Pure.
+// Computes the target of the leader Service: the subsets of its Endpoints (DCS-166), or EndpointSlices when a Lease is
+// used. Performs no I/O.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The leader as an endpoint.
+/// The leader's address and ports.
 struct EndpointSubsets: Sendable {
     var namespace: String
     var name: String
@@ -13,7 +14,7 @@ struct EndpointSubsets: Sendable {
     /// This member's pod, if it is known.
     var pod: KubernetesObject?
 
-    /// What to write over `current`; nil when that is right already.
+    /// Returns the subsets that replace `current`, or nil if `current` is already correct.
     func patch(over current: JSON?) -> JSON? {
         if isRight(current) { return nil }
         var address: JSONObject = ["ip": .string(ip)]
@@ -25,7 +26,7 @@ struct EndpointSubsets: Sendable {
         return [["addresses": [.object(address)], "ports": .array(ports.map { .object(Self.json($0)) })]]
     }
 
-    /// One subset, one address, the same ports.
+    /// Returns whether `current` has exactly one subset, with only this address and the same ports.
     private func isRight(_ current: JSON?) -> Bool {
         guard let subset = current?.array?.first, current?.array?.count == 1,
             let addresses = subset["addresses"]?.array, addresses.count == 1, addresses[0]["ip"]?.string == ip,
@@ -40,7 +41,8 @@ struct EndpointSubsets: Sendable {
             && (found["protocol"]?.string ?? "TCP") == (port.protocolName ?? "TCP")
     }
 
-    /// An existing reference to this member's pod is kept: its version need not follow every change of the pod.
+    /// An existing reference to this member's pod is kept, because its version does not have to track every change to
+    /// the pod.
     private func targetRef(_ pod: KubernetesObject, in current: JSON?) -> JSON {
         for subset in current?.array ?? [] {
             for address in subset["addresses"]?.array ?? []

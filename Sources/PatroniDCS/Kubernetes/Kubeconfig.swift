@@ -1,4 +1,4 @@
-// Kubeconfig files: which cluster, which user (DCS-169).
+// Reads the cluster and the user from kubeconfig files (DCS-169).
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -8,13 +8,14 @@ import PatroniSupport
 import SystemPackage
 
 enum Kubeconfig {
-    /// Where the files are: `KUBECONFIG` may name several, with colons between them.
+    /// Returns the paths of the kubeconfig files. `KUBECONFIG` can list several, separated by colons.
     static func paths(_ environment: [String: String]) -> [FilePath] {
         let named = environment["KUBECONFIG"]?.split(separator: ":").map(String.init) ?? []
         return (named.isEmpty ? [(environment["HOME"] ?? "/root") + "/.kube/config"] : named).map { FilePath($0) }
     }
 
-    /// The access that `context` names; when no file has that context, the first current one.
+    /// Returns the connection settings of `context`. If no file defines that context, the first `current-context` is
+    /// used.
     static func access(
         _ files: [(path: FilePath, bytes: [UInt8])], context wanted: String
     ) throws(StoreFailure) -> KubernetesAccess {
@@ -33,7 +34,7 @@ enum Kubeconfig {
         if let name = cluster["tls-server-name"]?.string, !name.isEmpty { access.certificateName = name }
         try readTLS(cluster, user, file, into: &access.tls)
         if let path = user["tokenFile"]?.string, !path.isEmpty {
-            // The file counts more than a token beside it, because the file is renewed.
+            // The token file takes precedence over an inline token, because the file is rotated.
             access.login = .tokenFile(FilePath(path))
         } else if let token = user["token"]?.string, !token.isEmpty {
             access.login = .token(token)
@@ -47,7 +48,8 @@ enum Kubeconfig {
         return access
     }
 
-    /// Merges files as kubectl does: of each cluster, user and context the first file that has it counts, as a whole.
+    /// Merges the files as kubectl does: each cluster, user and context is taken entirely from the first file that
+    /// defines it.
     private static func merged(_ files: [(path: FilePath, bytes: [UInt8])]) throws(StoreFailure) -> JSON {
         var merged = JSONObject()
         for (path, bytes) in files {
@@ -69,7 +71,7 @@ enum Kubeconfig {
         return .object(merged)
     }
 
-    /// Relative paths count from the directory of the file that names them.
+    /// Resolves relative paths against the directory of the file that contains them.
     private static func rooted(_ entry: JSON, _ kind: String, in folder: FilePath) -> JSON {
         guard var object = entry.object, var settings = object[kind]?.object else { return entry }
         for name in ["certificate-authority", "client-certificate", "client-key", "tokenFile"] {

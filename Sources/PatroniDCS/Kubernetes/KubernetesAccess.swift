@@ -1,4 +1,4 @@
-// The API server's address and this member's credentials: from inside a pod, or from a kubeconfig (DCS-169).
+// Determines the API server address and this member's credentials, from the pod or from a kubeconfig (DCS-169).
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -6,24 +6,24 @@ import PatroniHTTP
 import PatroniPlatform
 import SystemPackage
 
-/// How to log in.
+/// The method of authentication to the API server.
 enum KubernetesLogin: Sendable, Hashable {
-    /// By client certificate, or not at all.
+    /// A client certificate, or no authentication.
     case none
     case token(String)
-    /// A file that is read again from time to time: a pod's token is replaced while the pod runs.
+    /// A token file that is reread periodically, because a pod's token is rotated while the pod runs.
     case tokenFile(FilePath)
     case password(username: String, password: String)
 }
 
-/// One address of the API.
+/// One address of the Kubernetes API.
 struct KubernetesServer: Sendable, Hashable {
-    /// `https://host:port`, the host being the name that the certificate must have.
+    /// The URL `https://host:port`. The server certificate must match the host.
     var url: String
-    /// Where to connect to instead of looking the name up.
+    /// The address to connect to instead of resolving the host name.
     var address: String?
 
-    /// The address that the connection goes to, for messages.
+    /// The connection target, for use in messages.
     var shown: String { address ?? url }
 
     static func url(_ scheme: String, _ host: String, _ port: String) -> String {
@@ -31,14 +31,14 @@ struct KubernetesServer: Sendable, Hashable {
     }
 }
 
-/// Everything needed to speak to the API.
+/// The settings needed to connect to the Kubernetes API.
 struct KubernetesAccess: Sendable {
     var server: KubernetesServer
     var tls = ClientTLSSettings()
     var login = KubernetesLogin.none
-    /// The namespace that the pod or the kubeconfig names; nil: none.
+    /// The namespace specified by the pod or the kubeconfig, if any.
     var namespace: String?
-    /// The name in the API servers' certificates when they are reached by their own addresses.
+    /// The name to verify in the certificate when an API server is reached directly by its address.
     var certificateName = "kubernetes.default.svc"
 
     static let directory: FilePath = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -46,7 +46,7 @@ struct KubernetesAccess: Sendable {
     /// The namespace of the cluster's objects.
     func namespace(_ settings: KubernetesSettings) -> String { settings.namespace ?? namespace ?? "default" }
 
-    /// From the pod's variables and files when they are there; else from the kubeconfig.
+    /// Uses the pod's environment variables and service account files if they exist, and the kubeconfig otherwise.
     static func find(
         _ settings: KubernetesSettings, environment: [String: String], directory: FilePath = directory
     ) throws(StoreFailure) -> KubernetesAccess {
@@ -55,7 +55,7 @@ struct KubernetesAccess: Sendable {
         var problem: FileError?
         for path in Kubeconfig.paths(environment) {
             do throws(FileError) { files.append((path, try FileReading.bytes(path))) } catch {
-                // When several files are named, some may be missing.
+                // If several files are listed, some of them can be missing.
                 problem = problem ?? error
                 if FileReading.exists(path) { throw StoreFailure(.denied, "kubernetes: \(error)") }
             }
@@ -86,7 +86,7 @@ struct KubernetesAccess: Sendable {
             let name = text.prefix { $0 != "\n" && $0 != " " }
             return name.isEmpty ? nil : String(name)
         }
-        // When a name leads to the Service, the servers' certificate has that name.
+        // If the Service is addressed by name, the server certificate contains that name.
         if !host.contains(":"), host.contains(where: { $0.isLetter }) { access.certificateName = host }
         return access
     }

@@ -1,21 +1,21 @@
-// What the API server's answers mean (DCS-158, DCS-171, DCS-172). Pure.
+// Classifies the responses of the API server (DCS-158, DCS-171, DCS-172). Performs no I/O.
 
 import PatroniClusterModel
 import PatroniHTTP
 import PatroniSupport
 
-/// The refusals that mean something to the store, by their HTTP status.
+/// The HTTP error statuses that the DCS client handles.
 enum KubernetesRefusal: Int, Sendable {
     case unauthorized = 401
     case forbidden = 403
     case absent = 404
-    /// The object exists already, or has another version.
+    /// The object already exists or has a different version.
     case conflict = 409
-    /// The server's history does not reach back that far.
+    /// The server's history no longer includes the requested version.
     case gone = 410
 }
 
-/// A result, or a refusal with its reason.
+/// A result, or an error status with its reason.
 struct KubernetesAnswer: Sendable {
     var status: Int
     var json: JSON = .null
@@ -24,7 +24,7 @@ struct KubernetesAnswer: Sendable {
     var refusal: KubernetesRefusal? { KubernetesRefusal(rawValue: status) }
     var isDone: Bool { (200...205).contains(status) }
 
-    /// The refusal as the store's contract reports it.
+    /// The error, converted to a `StoreFailure`.
     var failure: StoreFailure {
         switch refusal {
         case .forbidden: StoreFailure(.denied, "kubernetes: Permission denied: \(reason)")
@@ -38,7 +38,7 @@ extension KubernetesAnswer {
     /// The delay for a `Retry-After` value. It is capped, so that a misconfigured proxy cannot disable watches for days.
     static func retryDelay(seconds: Int64?) -> Duration { .seconds(min(max(0, seconds ?? 0), 600)) }
 
-    /// `retriable` are the statuses worth another try; so is every answer that says when to come back.
+    /// Throws a retryable failure if the status is in `retriable` or the response has a `Retry-After` header.
     init(_ answer: HTTPAnswer, from server: KubernetesServer, retriable: Set<Int>) throws(RequestFailure) {
         let json = answer.json
         self.init(status: answer.status, json: json ?? .null)
@@ -53,7 +53,7 @@ extension KubernetesAnswer {
         let failure = StoreFailure(
             refusal == .forbidden ? .denied : .unavailable,
             "kubernetes \(server.shown): status \(status): \(reason)")
-        // A server that is too busy, or denies the request, has not begun to carry it out.
+        // A server that is overloaded or denies access has not started to process the request.
         throw [403, 429].contains(status) ? .notDone(failure, after: wait) : .unknown(failure, after: wait)
     }
 }

@@ -1,15 +1,15 @@
-// The local copy of one kind of object, fed by lists, watches and our own writes (DCS-160). Pure.
+// The local cache of one kind of object, updated by lists, watches and this client's writes (DCS-160). Performs no I/O.
 
 import PatroniClusterModel
 
-/// Objects of one resource. The newer resource version wins, in whatever order they arrive.
+/// The objects of one resource. The newer resource version wins, regardless of the order of arrival.
 struct KubernetesCache: Sendable {
     private(set) var objects: [String: KubernetesObject] = [:]
-    /// The version from which a watch goes on; nil before the first list, and when history was lost.
+    /// The version from which a watch resumes. It is nil before the first list and after the history was lost.
     private(set) var version: KeyVersion?
-    /// Versions at which objects were removed, so that a late answer doesn't bring them back.
+    /// The versions at which objects were deleted, so that a late response does not restore them.
     private var removed: [String: KeyVersion] = [:]
-    /// Counts changes; `touched` has the count of each object's last one.
+    /// The number of changes so far. `lastChangeByName` has its value at the last change of each object.
     private(set) var touches = 0
     private var touched: [String: Int] = [:]
 
@@ -17,7 +17,7 @@ struct KubernetesCache: Sendable {
 
     subscript(name: String) -> KubernetesObject? { objects[name] }
 
-    /// True when the object was news.
+    /// Returns true if the object changed the cache.
     @discardableResult
     mutating func set(_ object: KubernetesObject) -> Bool {
         if let known = objects[object.name], !known.isOlder(than: object.version) { return false }
@@ -30,8 +30,9 @@ struct KubernetesCache: Sendable {
         return true
     }
 
-    /// Takes over the response to a read or write that was sent when ``touches`` was `since`. If the object has not changed here
-    /// meanwhile, even an older version applies: the server's etcd was restored from a backup. True when it was news.
+    /// Applies the response to a read or write that was sent when ``changeCount`` was `since`. If the cached object has
+    /// not changed since then, even an older version is applied, because the API server's etcd was restored from a
+    /// backup. Returns true if the cache changed.
     mutating func confirm(_ object: KubernetesObject, since: Int) -> Bool {
         if touched[object.name, default: 0] > since { return set(object) }
         if objects[object.name]?.isSameState(as: object) == true { return false }
@@ -41,7 +42,7 @@ struct KubernetesCache: Sendable {
         return true
     }
 
-    /// Whether such a response is older than what the server had returned before the request was sent.
+    /// Returns whether such a response is older than what the server had returned before the request was sent.
     func isRollback(_ object: KubernetesObject, since: Int) -> Bool {
         guard touched[object.name, default: 0] <= since,
             let known = objects[object.name]?.version ?? removed[object.name]
@@ -49,7 +50,7 @@ struct KubernetesCache: Sendable {
         return object.version.precedes(known)
     }
 
-    /// True when the object was there.
+    /// Returns true if the object was cached.
     @discardableResult
     mutating func remove(_ name: String, at version: KeyVersion) -> Bool {
         if let known = objects[name], !known.isOlder(than: version), known.version != version { return false }
@@ -59,14 +60,15 @@ struct KubernetesCache: Sendable {
         return objects.removeValue(forKey: name) != nil
     }
 
-    /// A direct request showed that the object does not exist; the version of its removal is unknown.
+    /// Removes an object that a direct request reported as missing. The version of its deletion is unknown.
     mutating func forget(_ name: String) {
         touch(name)
         objects[name] = nil
     }
 
-    /// Takes over a list that was requested when ``touches`` was `since`. For objects that changed here meanwhile the newer
-    /// version wins, and for all others the list does. True when the list showed a change that no event had reported.
+    /// Applies a list that was requested when ``changeCount`` was `since`. For objects that changed in the cache since
+    /// then, the newer version wins. For all others, the list wins. Returns true if the list revealed a change that no
+    /// event had reported.
     @discardableResult
     mutating func replace(with list: KubernetesList, since: Int) -> Bool {
         let fresh = Dictionary(list.objects.map { ($0.name, $0) }, uniquingKeysWith: { $1 })
@@ -74,7 +76,7 @@ struct KubernetesCache: Sendable {
         for name in Set(objects.keys).union(fresh.keys) {
             let isUntouched = touched[name, default: 0] <= since
             if let object = fresh[name] {
-                // ``forget(_:)`` records no version to compare with.
+                // ``evict(_:)`` records no version to compare with.
                 if !isUntouched, objects[name] == nil, removed[name] == nil { continue }
                 if confirm(object, since: since), isUntouched { hasNews = true }
             } else if isUntouched {
@@ -89,10 +91,10 @@ struct KubernetesCache: Sendable {
         return hasNews
     }
 
-    /// The watch has reached this version.
+    /// Records that the watch has reached `version`.
     mutating func advance(to version: KeyVersion) { self.version = version }
 
-    /// The server's history no longer reaches back to our version: a new list is needed.
+    /// Records that the server's history no longer includes the cached version, so a new list is required.
     mutating func loseHistory() { version = nil }
 
     private mutating func touch(_ name: String) {

@@ -1,4 +1,5 @@
-// Calls to the API server: finds one that answers, logs in, and repeats what may be repeated until the deadline.
+// Sends requests to the API server. It selects a responsive server, authenticates, and retries transient failures until
+// the deadline.
 
 import Logging
 import PatroniClusterModel
@@ -14,27 +15,27 @@ struct KubernetesCall: Sendable {
     var path: String
     var query = KubernetesQuery()
     var body: JSONObject?
-    /// The refusals that the caller understands: they are answers. Every other one is a failure.
+    /// The error statuses that the caller handles. They are returned as responses, and all others are thrown.
     var expected: Set<KubernetesRefusal> = []
-    /// The right may come back: a refusal is repeated while there is time (DCS-164).
+    /// Whether status 403 is retried until the deadline, because the permission might be restored (DCS-164).
     var retriesRefusals = false
 }
 
 actor KubernetesGateway: StoreGateway {
     static let name = "kubernetes"
-    /// As Patroni divides its time (DCS-173).
+    /// The timeout is divided among attempts in the same way as in Patroni (DCS-173).
     static let tries = [2, 1]
     nonisolated let time: any TimeSource
     nonisolated let logger: Logger
     let access: KubernetesAccess
     let seed: Int
     private let retriable: Set<Int>
-    /// Tokens of pods are replaced while they run.
+    /// How long a token is cached. Service account tokens are rotated while the pod runs.
     private static let tokenLifetime: Duration = .seconds(60)
 
     private(set) var servers: KubernetesServers
     private var transports: [KubernetesServer: HTTPTransport] = [:]
-    /// When each server last answered anything.
+    /// The time of the last response from each server.
     private var answeredAt: [KubernetesServer: Moment] = [:]
     private var token: (text: String, readAt: Moment)?
     private var isRefreshing = false
@@ -49,19 +50,19 @@ actor KubernetesGateway: StoreGateway {
         self.time = time
         self.logger = logger
         servers = KubernetesServers(service: access.server, bypasses: bypasses)
-        // A bad certificate file is reported at the start, not at the first call.
+        // Report an invalid certificate file at startup instead of on the first request.
         do throws(HTTPFailure) { transports[access.server] = try Self.transport(access, access.server, time) } catch {
             throw StoreFailure(.denied, "kubernetes: \(error)")
         }
     }
 
-    /// Connections are closed in the background: a server that doesn't answer the closing takes five seconds each.
+    /// Closes the connections in the background, because each unresponsive server delays the close by five seconds.
     func close() {
         isClosed = true
         for server in transports.keys { dropConnections(to: server) }
     }
 
-    // MARK: calls
+    // MARK: Requests
 
     func call(_ call: KubernetesCall, by deadline: Moment) async throws(StoreFailure) -> Answered<KubernetesAnswer> {
         var mayRenewToken = true
@@ -75,7 +76,7 @@ actor KubernetesGateway: StoreGateway {
         }
     }
 
-    /// Where no server has answered, their list is read again before the next round.
+    /// If no server responded in the previous round, the server list is refreshed first.
     func candidates(isAgain: Bool, by deadline: Moment) async -> [KubernetesServer] {
         if isAgain { await refreshServers(age: .zero, by: deadline) }
         return servers.inOrder
@@ -83,7 +84,7 @@ actor KubernetesGateway: StoreGateway {
 
     func doubtServers() { servers.doubt() }
 
-    /// Opens a streaming answer at the current server.
+    /// Opens a streaming response from the current server.
     func open(_ call: KubernetesCall, headBy deadline: Moment) async throws(StoreFailure) -> HTTPStream {
         let server = servers.current
         do throws(HTTPFailure) {
@@ -95,7 +96,7 @@ actor KubernetesGateway: StoreGateway {
         }
     }
 
-    // MARK: one attempt
+    // MARK: Single attempts
 
     private func attempt(
         _ call: KubernetesCall, at server: KubernetesServer, by deadline: Moment
@@ -108,11 +109,13 @@ actor KubernetesGateway: StoreGateway {
             used = open
             answer = try await open.send(request(call, at: server), by: deadline)
         } catch {
-            // Other connections to this server may hang as well, so they are dropped. But not when it has answered another
-            // call meanwhile, and not connections opened since: one slow answer must not cancel all the others.
+            // Other connections to this server might hang too, so they are dropped. That does not apply if the server
+            // has responded to another request in the meantime, or to connections opened since, because one slow
+            // response must not cancel all other requests.
             let isAlive = answeredAt[server].map { $0 > began } ?? false
             if !isAlive, let used, transports[server] === used { dropConnections(to: server) }
-            // Only these errors are about the certificate: a handshake may also fail because the server is dying.
+            // Only these errors indicate a certificate problem. A handshake can also fail because the server is
+            // shutting down.
             if case .tls(let reason) = error, server != servers.service,
                 reason.contains(CertificateNames.mismatch) || reason.contains("CERTIFICATE_VERIFY_FAILED")
             {
@@ -143,7 +146,8 @@ actor KubernetesGateway: StoreGateway {
         return request
     }
 
-    /// Reads the token's file, which is small and in memory; an unreadable one leaves the last token in force.
+    /// Returns the token, rereading its small in-memory file when the cached one is too old. If the file is unreadable,
+    /// the previous token is used.
     private func freshToken(_ path: FilePath) -> String? {
         if let token, time.now - token.readAt < Self.tokenLifetime { return token.text }
         do throws(FileError) {
@@ -179,9 +183,10 @@ actor KubernetesGateway: StoreGateway {
         Task { await transport.shutdown() }
     }
 
-    // MARK: moving
+    // MARK: Switching servers
 
-    /// The servers' own certificates don't name the Service, so they can only be reached through it.
+    /// Disables the bypass, because the servers' certificates do not include the Service name and they are reachable
+    /// only through the Service.
     private func noteWrongCertificate(_ reason: String) {
         guard servers.noteRefusal(at: time.now) else { return }
         logger.warning(
@@ -193,11 +198,11 @@ actor KubernetesGateway: StoreGateway {
         let last = servers.current
         servers.pin(server)
         logger.info("Selected new K8s API server endpoint \(server.shown)")
-        // The streams move to the new server, too.
+        // This also moves the watch streams to the new server.
         dropConnections(to: last)
     }
 
-    /// Updates the list of servers when the last answer is older than `age` (DCS-170).
+    /// Refreshes the server list if it is older than `age` (DCS-170).
     func refreshServers(age: Duration, by deadline: Moment) async {
         guard !isRefreshing, !isClosed, servers.isDue(at: time.now, after: age) else { return }
         isRefreshing = true
@@ -208,7 +213,7 @@ actor KubernetesGateway: StoreGateway {
         }
     }
 
-    /// False when this server gave no list.
+    /// Fetches the server list from `server`. Returns false if another server has to be tried.
     private func look(at server: KubernetesServer, by deadline: Moment) async -> Bool {
         func listing(_ source: KubernetesResource) -> KubernetesCall {
             KubernetesCall(path: source.path("default", "kubernetes"))
@@ -216,7 +221,7 @@ actor KubernetesGateway: StoreGateway {
         do throws(RequestFailure) {
             var answer = try await attempt(listing(servers.source), at: server, by: deadline)
             if servers.source == .endpointslices, [.absent, .forbidden].contains(answer.refusal) {
-                // Older servers have no slices, older roles name only the endpoints.
+                // Older servers have no EndpointSlices, and older Roles grant access only to Endpoints.
                 answer = try await attempt(listing(.endpoints), at: server, by: deadline)
                 if answer.isDone { servers.fallBack() }
             }

@@ -1,10 +1,10 @@
-// What a cluster's objects are called and how they are labelled (DCS-145 to DCS-148). Pure.
+// The names and labels of a cluster's Kubernetes objects (DCS-145 to DCS-148).
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// Where an object is.
+/// Identifies an object by its resource and name.
 struct KubernetesPlace: Sendable, Hashable {
     var resource: KubernetesResource
     var name: String
@@ -26,9 +26,9 @@ struct KubernetesNames: Sendable, Hashable {
     private let usesLease: Bool
     private let group: Int?
     private let older: KubernetesResource?
-    /// The labels of every object that we make.
+    /// The labels of every object that the agent creates.
     let labels: [KubernetesLabel]
-    /// Finds all objects and pods of the cluster, whatever their group.
+    /// The label selector for all objects and pods of the cluster, across all Citus groups.
     let selector: String
 
     static let groupLabel = "citus-group"
@@ -54,18 +54,18 @@ struct KubernetesNames: Sendable, Hashable {
         labels.map { "\($0.name)=\($0.value)" }.joined(separator: ",")
     }
 
-    /// Finds only the objects of our group.
+    /// The label selector for the objects of this Citus group only.
     var ownSelector: String { Self.selector(labels) }
 
-    /// The kind of the objects that hold everything but the lock.
+    /// The resource of the objects that hold everything except the leader lock.
     var resource: KubernetesResource { usesEndpoints ? .endpoints : .configmaps }
-    /// The kind of the lock.
+    /// The resource of the leader lock object.
     var lockResource: KubernetesResource { usesLease ? .leases : resource }
 
     var lock: String { Self.lock(base, lockResource) }
-    /// An object that holds something else than the lock, such as ``sync``.
+    /// Returns the ID of an object that holds data other than the leader lock, such as ``sync``.
     func plain(_ name: String) -> KubernetesPlace { KubernetesPlace(resource: resource, name: name) }
-    /// The second lock that members hold while they change over to a Lease.
+    /// The additional lock that members hold during a migration to a Lease.
     var olderLock: KubernetesPlace? {
         guard usesLease, let older else { return nil }
         return KubernetesPlace(resource: older, name: Self.lock(base, older))
@@ -77,17 +77,17 @@ struct KubernetesNames: Sendable, Hashable {
         resource == .endpoints ? base : "\(base)-leader"
     }
 
-    /// The name of an EndpointSlice; there is one for each address family.
+    /// Returns the name of the EndpointSlice for an address family.
     func slice(_ family: String) -> String { "\(base)-leader-\(family.lowercased())" }
     var configuration: String { "\(base)-config" }
     var failover: String { "\(base)-failover" }
     var sync: String { "\(base)-sync" }
     /// The Endpoints that only store annotations. Empty with ConfigMaps.
     var endpointsWithoutTraffic: [KubernetesPlace] { usesEndpoints ? [sync, failover, configuration].map(plain) : [] }
-    /// The Service that clients use; EndpointSlices belong to it.
+    /// The name of the Service that clients use. The EndpointSlices belong to it.
     var service: String { base }
 
-    /// Does the object belong to our group?
+    /// Returns whether the object belongs to this Citus group.
     func isOurs(_ object: KubernetesObject) -> Bool {
         group.map { object.labels[Self.groupLabel] == String($0) } ?? true
     }

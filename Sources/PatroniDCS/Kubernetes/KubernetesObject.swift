@@ -1,4 +1,4 @@
-// One object as the API server shows it, reduced to the fields that are used here.
+// An object returned by the API server, reduced to the fields that the agent uses.
 
 import PatroniClusterModel
 import PatroniHA
@@ -11,7 +11,7 @@ struct KubernetesObject: Sendable, Hashable {
     /// `metadata.resourceVersion`.
     var version: KeyVersion
     var labels: [String: String]
-    /// A Lease's lock is shown here as well, under the names that the other kinds use.
+    /// The annotations. For a Lease they include its lock fields, under the annotation names that the other kinds use.
     var annotations: [String: String]
     /// Endpoints only.
     var subsets: JSON?
@@ -21,12 +21,12 @@ struct KubernetesObject: Sendable, Hashable {
     var podIPs: [String] = []
     var hostname: String?
     var nodeName: String?
-    /// Pods only.
+    /// The reason why the pod might be dead. Set for pods only.
     var doubt: PodDoubt?
-    /// Which client last wrote which annotation, from the server's `managedFields`: manager to annotation names.
+    /// The names of the annotations that each field manager last wrote, from `managedFields`.
     var writers: [String: Set<String>] = [:]
 
-    /// Nil when the JSON is no complete object: nothing is guessed about foreign or broken ones.
+    /// Fails if the JSON is not a complete object. Missing fields of foreign or malformed objects are not guessed.
     init?(_ json: JSON) {
         guard let metadata = json["metadata"], let name = metadata["name"]?.string, !name.isEmpty,
             let version = metadata["resourceVersion"]?.string, !version.isEmpty
@@ -54,7 +54,7 @@ struct KubernetesObject: Sendable, Hashable {
         }
     }
 
-    /// Compares numbers: the API calls versions opaque, but every API server makes them numeric (DCS-160).
+    /// Compares versions numerically. The API documents them as opaque, but every API server uses numbers (DCS-160).
     func isOlder(than other: KeyVersion) -> Bool {
         guard let mine = version.number, let theirs = other.number else { return version != other }
         return mine < theirs
@@ -78,7 +78,7 @@ extension KeyVersion {
     func precedes(_ other: KeyVersion) -> Bool { Optional(self).precedes(other) }
 }
 
-/// An annotation or a label to be written; nil deletes it (DCS-159).
+/// An annotation or label to write. A nil value deletes it (DCS-159).
 struct KubernetesEntry: Sendable, Hashable {
     var name: String
     var value: String?
@@ -89,17 +89,17 @@ struct KubernetesEntry: Sendable, Hashable {
 extension [KubernetesEntry] {
     var json: JSON { .object(JSONObject(map { ($0.name, JSON($0.value)) })) }
 
-    /// Are they all written already?
+    /// Returns whether all entries already have their values in `texts`.
     func areIn(_ texts: [String: String]) -> Bool { allSatisfy { texts[$0.name] == $0.value } }
 }
 
-/// The metadata that a request gives an object.
+/// The object metadata in a request.
 struct KubernetesMetadata: Sendable {
     var namespace: String
     var name: String
     var labels: JSON
     var annotations: [KubernetesEntry] = []
-    /// The version that the object must still have; nil: any.
+    /// The version that the object must still have, or nil for any version.
     var version: KeyVersion?
 
     var json: JSON {
@@ -110,7 +110,7 @@ struct KubernetesMetadata: Sendable {
     }
 }
 
-/// A list with the version it was read at.
+/// A list of objects and the resource version at which it was read.
 struct KubernetesList: Sendable {
     var objects: [KubernetesObject]
     var version: KeyVersion

@@ -1,4 +1,4 @@
-// What an operator does in Kubernetes beside the cluster's own objects: `patronictl kubernetes`.
+// Administrative operations on pods and Services for `patronictl kubernetes`.
 
 import Logging
 import PatroniClusterModel
@@ -7,7 +7,7 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// The API with an operator's rights.
+/// An API client that uses the administrator's permissions.
 package actor KubernetesOperator {
     private let gateway: KubernetesGateway
     private let settings: KubernetesSettings
@@ -15,7 +15,7 @@ package actor KubernetesOperator {
     private let namespace: String
     private let time: any TimeSource
 
-    /// Nil when the configuration's store is another.
+    /// Fails if the configured DCS is not Kubernetes.
     package init?(
         _ configuration: AgentConfiguration, time: any TimeSource = SystemTime(), logger: Logger,
         environment: [String: String] = ProcessEnvironment.read()
@@ -32,7 +32,7 @@ package actor KubernetesOperator {
 
     package func close() async { await gateway.close() }
 
-    /// The plan of a change of labels; the temporary label is the one configured unless another is named.
+    /// Returns the plan for a label migration. If `temporaryLabel` is nil, the configured temporary label is used.
     package nonisolated func migration(temporaryLabel: String?) -> LabelMigration? {
         (temporaryLabel ?? settings.temporaryRoleLabel).map { LabelMigration(settings, temporaryLabel: $0) }
     }
@@ -42,7 +42,7 @@ package actor KubernetesOperator {
         return pods.compactMap(KubernetesObject.init).map { ($0.name, $0.labels) }
     }
 
-    /// The Services that select this cluster's pods, whatever else they select by.
+    /// Returns the Services whose selector includes this cluster's scope label.
     package func services() async throws(StoreFailure) -> [SelectingService] {
         let scope = names.labels.first { $0.name == settings.scopeLabel }
         return try await list(.services, selector: nil).compactMap { service in

@@ -1,4 +1,4 @@
-// The kinds of object that the store uses, and their paths in the API (DCS-158).
+// The Kubernetes resources that the DCS client uses, and their API paths (DCS-158).
 
 import PatroniSupport
 
@@ -11,7 +11,7 @@ enum KubernetesResource: String, Sendable, Hashable {
     case leases
     case endpointslices
 
-    /// The API group, as rules of roles name it; empty for the core group.
+    /// The API group as written in RBAC rules. It is empty for the core group.
     var group: String {
         switch self {
         case .pods, .configmaps, .endpoints, .services: ""
@@ -26,7 +26,7 @@ enum KubernetesResource: String, Sendable, Hashable {
     }
 }
 
-/// Parts of a query, escaped where needed.
+/// A URL query string with escaped values.
 struct KubernetesQuery: Sendable, Hashable {
     private(set) var text = ""
 

@@ -1,16 +1,16 @@
-// Which rights the store needs, which of them are missing, and the objects that grant those (DCS-177 to DCS-180).
+// The RBAC permissions that the DCS client requires, and the manifests that grant missing ones (DCS-177 to DCS-180).
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniHTTP
 import PatroniSupport
 
-/// One verb on one kind of object.
+/// The permission to use one verb on one resource.
 package struct KubernetesRight: Sendable, Hashable {
     package enum Need: Sendable, Hashable {
-        /// The store doesn't work without it.
+        /// The DCS client does not work without the permission.
         case always
-        /// Without it a feature is missing, which the text names.
+        /// Only the named feature requires the permission.
         case optional(String)
     }
 
@@ -18,7 +18,7 @@ package struct KubernetesRight: Sendable, Hashable {
     package var resource: String
     package var verb: String
     package var namespace: String
-    /// Nil: objects of any name.
+    /// The object name, or nil for objects of any name.
     package var name: String?
     package var need: Need
 
@@ -27,7 +27,7 @@ package struct KubernetesRight: Sendable, Hashable {
         return "\(verb) \(shown)\(name.map { "/\($0)" } ?? "") in \(namespace)"
     }
 
-    /// The request that asks the API server about this right.
+    /// The body of a SelfSubjectAccessReview for this permission.
     var review: JSONObject {
         var attributes: JSONObject = [
             "namespace": .string(namespace), "verb": .string(verb), "group": .string(group),
@@ -40,7 +40,7 @@ package struct KubernetesRight: Sendable, Hashable {
         ]
     }
 
-    /// Everything that the store does with these settings in this namespace.
+    /// Returns all permissions that the DCS client uses with these settings in this namespace.
     static func needed(_ settings: KubernetesSettings, cluster: ClusterID, namespace: String) -> [KubernetesRight] {
         let names = KubernetesNames(cluster, settings: settings)
         var rights = rights(["list", "watch", "patch"], .pods, namespace)
@@ -75,7 +75,7 @@ package struct KubernetesRight: Sendable, Hashable {
         }
     }
 
-    /// A Role and its binding in each namespace, as YAML, for `account`.
+    /// Returns YAML with a Role and a RoleBinding for `account` in each namespace.
     package static func manifest(granting rights: [KubernetesRight], to account: KubernetesAccount) -> String {
         rights.map(\.namespace).unique.map { namespace in
             let here = rights.filter { $0.namespace == namespace }
@@ -126,7 +126,7 @@ package struct KubernetesRight: Sendable, Hashable {
     }
 }
 
-/// The service account by which the API knows us.
+/// The service account with which the agent authenticates.
 package struct KubernetesAccount: Sendable, Hashable {
     package var namespace: String
     package var name: String

@@ -1,26 +1,27 @@
-// Which API servers there are and which one is used: the current one for as long as it works (DCS-170, DCS-173). Pure.
+// Tracks the API servers and keeps using the current one for as long as it works (DCS-170, DCS-173). Performs no I/O.
 
 import PatroniSupport
 
-/// The Service's address and, when it is bypassed, the servers behind it.
+/// The address of the Service and, if it is bypassed, the servers behind it.
 struct KubernetesServers: Sendable, Hashable {
     let service: KubernetesServer
     /// The servers to try.
     private(set) var list: [KubernetesServer]
     private(set) var current: KubernetesServer
     private(set) var bypass: Bypass
-    /// The kind of object that lists the servers: API servers before 1.21 have no EndpointSlices.
+    /// The resource that lists the servers. API servers before version 1.21 have no EndpointSlices.
     private(set) var source = KubernetesResource.endpointslices
 
     enum Bypass: Sendable, Hashable {
         case off
-        /// The list was read at this time; nil: never yet.
+        /// The bypass is enabled. `since` is when the list was last read, or nil if it has yet to be read.
         case on(since: Moment?)
-        /// We have no right to read the list. It is asked for again later, because rights can be given while we run.
+        /// Permission to read the list was denied. The request is repeated later, because permissions can be granted at
+        /// run time.
         case refused(until: Moment)
     }
 
-    /// How long to wait after a refusal before the list is asked for again.
+    /// How long to wait after a denial before requesting the list again.
     static let refusalLasts: Duration = .seconds(600)
 
     init(service: KubernetesServer, bypasses: Bool) {
@@ -30,12 +31,12 @@ struct KubernetesServers: Sendable, Hashable {
         bypass = bypasses ? .on(since: nil) : .off
     }
 
-    /// The Service comes last: it may know a server that we don't.
+    /// The servers in the order to try. The Service comes last, because it might route to a server that is not listed.
     var inOrder: [KubernetesServer] {
         [current] + list.filter { $0 != current } + (list.contains(service) || current == service ? [] : [service])
     }
 
-    /// Is it time to read the list of servers?
+    /// Returns whether the server list is due for a refresh.
     func isDue(at now: Moment, after age: Duration) -> Bool {
         switch bypass {
         case .off: false
@@ -44,7 +45,7 @@ struct KubernetesServers: Sendable, Hashable {
         }
     }
 
-    /// Takes over the list as it is now. The current server stays when it is still listed.
+    /// Replaces the server list. The current server stays in use if it is still listed.
     mutating func learn(_ addresses: [Address], certificateName: String, startingAt seed: Int, at now: Moment) {
         if bypass == .off || addresses.isEmpty { return }
         bypass = .on(since: now)
@@ -53,7 +54,7 @@ struct KubernetesServers: Sendable, Hashable {
                 url: KubernetesServer.url("https", certificateName, String(address.port)), address: address.ip)
         }
         list = servers
-        // Members begin at different servers, so that not all depend on the first.
+        // Members start with different servers, so that they do not all depend on the first one.
         if !list.contains(current) { current = servers[abs(seed % servers.count)] }
     }
 
@@ -62,7 +63,7 @@ struct KubernetesServers: Sendable, Hashable {
         var port: Int
     }
 
-    /// We have no right to read the list. True when that is news.
+    /// Suspends the bypass because the list cannot be used. Returns true if it was not already suspended.
     mutating func noteRefusal(at now: Moment) -> Bool {
         let wasKnown = if case .refused = bypass { true } else { false }
         bypass = .refused(until: now + Self.refusalLasts)
@@ -71,16 +72,17 @@ struct KubernetesServers: Sendable, Hashable {
         return !wasKnown
     }
 
-    /// This API server has no EndpointSlices.
+    /// Switches to Endpoints, for an API server that has no EndpointSlices.
     mutating func fallBack() { source = .endpoints }
 
-    /// This server answered: it is asked first from now on.
+    /// Makes a server that has responded the first one to try.
     mutating func pin(_ server: KubernetesServer) { current = server }
 
-    /// No server answered: a new list is read as soon as possible, if need be through the Service.
+    /// Makes a refresh of the list due after no server has responded. The refresh goes through the Service if
+    /// necessary.
     mutating func doubt() { if case .on = bypass { bypass = .on(since: nil) } }
 
-    /// The addresses that serve https, out of Endpoints or an EndpointSlice.
+    /// Returns the HTTPS addresses in an Endpoints or EndpointSlice object.
     static func addresses(in json: JSON) -> [Address] {
         func port(_ ports: JSON?) -> Int? {
             ports?.array?.first { $0["name"]?.string == "https" && ($0["protocol"]?.string ?? "TCP") == "TCP" }?[

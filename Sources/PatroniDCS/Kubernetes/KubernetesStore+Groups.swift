@@ -1,11 +1,11 @@
-// The groups of a Citus cluster in Kubernetes: a label on each object names its group.
+// Reads the groups of a Citus cluster from Kubernetes. A label on each object identifies its group.
 
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// For a store that belongs to no group: its selector finds the objects of all of them.
+/// Requires an instance that belongs to no group. Its selector matches the objects of all groups.
 extension KubernetesStore: GroupStore {
     func readGroups(by deadline: Moment) async throws(StoreFailure) -> [Int: Cluster] {
         try await readFromServer(watched, by: deadline)

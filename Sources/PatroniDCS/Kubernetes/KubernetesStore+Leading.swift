@@ -1,4 +1,5 @@
-// The lock (DCS-162 to DCS-166): a record in the leader object, swapped by resource version, valid for its ttl.
+// The leader lock (DCS-162 to DCS-166). It is a record in the leader object that is updated by compare-and-swap on the
+// resource version and is valid for its TTL.
 
 import Logging
 import PatroniClusterModel
@@ -8,16 +9,18 @@ import PatroniPorts
 import PatroniSupport
 
 extension KubernetesStore {
-    /// Another member may have led since we did, and the EndpointSlices may lead to it, so they are written again.
+    /// The EndpointSlices are rewritten, because another member might have been the leader in the meantime and they
+    /// might still point to it.
     func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer {
         forgetRoute()
         return await leading(.race, by: deadline)
     }
 
-    /// A record of ours that expired and that no other member took is still ours: none has led since.
+    /// An expired record that still names this member can be renewed, because no other member has been the leader
+    /// since.
     ///
-    /// The status goes along in the same write, as with Patroni's leader: that means fewer conflicts with other writers of
-    /// the object, and fewer events for watches.
+    /// The status is included in the same write, as in Patroni. This reduces conflicts with other writers of the object
+    /// and the number of watch events.
     func renewLeader(reporting status: ClusterStatus?, by deadline: Moment) async -> LeaderKeyAnswer {
         guard let status else { return await leading(.renewal, by: deadline) }
         let outcome = await leading(
@@ -26,7 +29,8 @@ extension KubernetesStore {
         return outcome
     }
 
-    /// `/sync` decides, and the leader object follows: the member that `/sync` names may write over another's record.
+    /// The write to `/sync` decides the takeover. The member named in `/sync` is then allowed to overwrite another
+    /// member's leader record.
     func takeOver(
         _ sync: SyncState, ifVersion version: KeyVersion, by deadline: Moment
     ) async -> LeaderKeyAnswer {
@@ -49,8 +53,8 @@ extension KubernetesStore {
         }
     }
 
-    /// While members change over to a Lease there are two locks. The older one is taken first, because the other members
-    /// decide by it.
+    /// Claims the leader lock. During a migration to a Lease there are two locks. The older one is taken first, because
+    /// the other members rely on it.
     private func leading(
         _ claim: LeaderClaim, reporting report: [KubernetesEntry] = [], by deadline: Moment
     ) async -> LeaderKeyAnswer {
@@ -58,15 +62,16 @@ extension KubernetesStore {
             let outcome = await taking(older, claim, with: report, by: deadline)
             guard outcome.isHeld else { return outcome }
         }
-        // The older lock has decided, and this one may not exist yet: so it is taken as in a race.
+        // The older lock has already decided the claim. The main lock might not exist yet, so it is acquired as in a
+        // leader race.
         let outcome = await taking(
             names.mainLock, names.olderLock != nil && claim == .renewal ? .race : claim, with: report, by: deadline)
         if outcome.isHeld { routeIfNeeded() } else { forgetRoute() }
         return outcome
     }
 
-    /// Writes our record into the lock, unless another member holds it. A renewal requires that the last record is ours; a
-    /// takeover replaces any.
+    /// Writes this member's record to one lock object, unless another member holds it. A renewal requires that the
+    /// existing record names this member. A takeover replaces any record.
     private func taking(
         _ lock: KubernetesPlace, _ claim: LeaderClaim, with report: [KubernetesEntry], by deadline: Moment
     ) async -> LeaderKeyAnswer {
@@ -99,7 +104,8 @@ extension KubernetesStore {
             subsets: subsets(lock, over: current))
     }
 
-    /// Nil when they are right, when the pod's address is unknown, or when the lock is no Endpoints object.
+    /// Returns the subsets to write, or nil if they are up to date, the pod's address is unknown, or the lock is not an
+    /// Endpoints object.
     private func subsets(_ lock: KubernetesPlace, over current: KubernetesObject?) -> JSON? {
         guard lock.resource == .endpoints else { return nil }
         let pod = cached(.pods, member.text)
@@ -109,9 +115,10 @@ extension KubernetesStore {
         return wanted.patch(over: current?.subsets)
     }
 
-    /// Another client has changed where our Endpoints lead, as applying a manifest with empty Endpoints does. Clients can't
-    /// wait for the loop's next turn, so it starts at once and renews the lock. At most once a second: a Service with a
-    /// selector overwrites the Endpoints again and again.
+    /// Detects that another client changed the addresses in the leader's Endpoints, for example by applying a manifest
+    /// with empty Endpoints. It triggers an HA cycle immediately, which renews the lock and restores the addresses,
+    /// because clients cannot wait for the next one. This happens at most once per second, because a Service with a
+    /// selector overwrites the Endpoints repeatedly.
     func noteMisleading(_ object: KubernetesObject, _ resource: KubernetesResource) {
         let lock = KubernetesPlace(resource: resource, name: object.name)
         guard !isControl, resource == .endpoints, lock == names.mainLock || lock == names.olderLock,
@@ -123,7 +130,7 @@ extension KubernetesStore {
         news.yield(.leader(member))
     }
 
-    /// The older lock is released last, because the other members decide by it.
+    /// The older lock is released last, because the other members rely on it.
     func releaseLeader(position: LSN?, by deadline: Moment) async -> WriteOutcome {
         await unroute(by: deadline)
         let outcome = await releasing(names.mainLock, position, by: deadline)
@@ -146,7 +153,7 @@ extension KubernetesStore {
         }
     }
 
-    // MARK: what else stands beside the lock
+    // MARK: Other annotations of the leader object
 
     private var knownStatus: ClusterStatus {
         view.keys[ClusterKey.status].map { ClusterStatus(stored: $0.value) } ?? ClusterStatus()
@@ -174,7 +181,8 @@ extension KubernetesStore {
         return await writeBesideLock([KubernetesEntry("failsafe", value.text())], by: deadline)
     }
 
-    /// Writes into the leader object, or into both while members change over: some read the older one, some the new one.
+    /// Writes annotations to the leader object. During a migration it writes to both lock objects, because members
+    /// might read either.
     func writeBesideLock(_ annotations: [KubernetesEntry], by deadline: Moment) async -> WriteOutcome {
         let outcome = await writeBeside(names.mainLock, annotations, by: deadline)
         guard outcome.isWritten, let older = names.olderLock else { return outcome }
@@ -182,7 +190,8 @@ extension KubernetesStore {
         return other.isWritten ? outcome : other
     }
 
-    /// Never writes over another leader's record. The leader renews its own in the same write, as Patroni's does.
+    /// Annotates one lock object, unless it holds another member's leader record. The leader renews its own record in
+    /// the same write, as in Patroni.
     private func writeBeside(
         _ lock: KubernetesPlace, _ annotations: [KubernetesEntry], by deadline: Moment
     ) async -> WriteOutcome {

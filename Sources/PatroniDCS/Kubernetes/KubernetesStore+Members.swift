@@ -1,4 +1,4 @@
-// Members are pods: the status that a member publishes, and the labels that Services select by (DCS-153 to DCS-157).
+// Publishes a member's status on its pod and sets the labels that Services select (DCS-153 to DCS-157).
 
 import Logging
 import PatroniClusterModel
@@ -9,8 +9,8 @@ import PatroniPorts
 import PatroniSupport
 
 extension KubernetesStore {
-    /// Written only when something changed (DCS-157), or while Kubernetes has given this pod up: then the others take silence
-    /// for death.
+    /// Writes only if something changed (DCS-157), or while Kubernetes considers this pod lost or terminating. In that
+    /// state, other members treat a pod without updates as dead.
     func publishMember(_ value: JSONObject, by deadline: Moment) async -> WriteOutcome {
         await makeConfigurationService(by: deadline)
         let isLeader = holder == member.text
@@ -30,8 +30,8 @@ extension KubernetesStore {
             by: deadline)
     }
 
-    /// A sign of life, several times within a ttl, while Kubernetes has given this pod up; else the pod's own state is
-    /// enough.
+    /// Returns a heartbeat annotation several times per TTL while Kubernetes considers this pod lost or terminating.
+    /// Otherwise the pod's own state is sufficient and the result is empty.
     private func signOfLife() -> [KubernetesEntry] {
         guard cached(.pods, member.text)?.doubt != nil else {
             confirmedAt = nil
@@ -42,7 +42,7 @@ extension KubernetesStore {
         return [KubernetesEntry(SilentPods.sign, time.wallTime.iso8601())]
     }
 
-    /// The pod stays, but it is no longer a member, and no Service selects it.
+    /// Removes the status and the role labels. The pod remains, but it is no longer a member and no Service selects it.
     func removeMember(by deadline: Moment) async -> WriteOutcome {
         var labels = [KubernetesEntry(settings.roleLabel, nil)]
         if let name = settings.temporaryRoleLabel { labels.append(KubernetesEntry(name, nil)) }
@@ -85,7 +85,7 @@ extension KubernetesStore {
         }
     }
 
-    /// Other members can't see a member whose pod their selector doesn't find.
+    /// Warns if the pod does not match the cluster's selector, because other members then cannot see it.
     private func warnOfUnselected(_ pod: KubernetesObject) {
         guard !hasWarnedOfPod, pod.name == member.text,
             let missing = names.labels.first(where: { pod.labels[$0.name] != $0.value })
@@ -95,8 +95,8 @@ extension KubernetesStore {
             "the pod \(pod.name) has no label \(missing.name)=\(missing.value): other members can't see it")
     }
 
-    /// A dead member can't take the leader's label off its own pod, and the Service would go on sending clients there. So the
-    /// leader does it, unless the pod changed since the last look: then its agent is alive.
+    /// Removes the leader label from other pods. A dead member cannot remove its own label, and the Service would keep
+    /// routing clients to it. A pod that has changed since it was cached is left alone, because its agent is alive.
     private func stripStaleLabels() {
         let stale = caches[.pods]?.objects.values.filter {
             $0.name != member.text && names.isOurs($0) && !podLabels.stale(in: $0.labels).isEmpty

@@ -1,4 +1,4 @@
-// Reading: from the watched copies when they are provably fresh, from the server otherwise (DCS-168).
+// Reads objects from the caches if they are known to be current, and from the API server otherwise (DCS-168).
 
 import Logging
 import PatroniClusterModel
@@ -19,22 +19,22 @@ extension KubernetesStore {
         return Cluster(keys: view.keys)
     }
 
-    /// A list without a version is answered from the majority of the API server's own store.
+    /// A list request without a resource version is served by a quorum read from the API server's etcd.
     func readNewest(by deadline: Moment) async throws(StoreFailure) -> Cluster {
         if !isControl { startWatching() }
         try await readFromServer(watched, by: deadline)
         return Cluster(keys: view.keys)
     }
 
-    /// The API servers' addresses are looked up beside the turn, once a loop (DCS-170).
+    /// Refreshes the API server addresses in the background, once per HA cycle (DCS-170).
     private func refreshServers() {
         let (gateway, age) = (gateway, max(.milliseconds(500), timings.loopWait - .milliseconds(500)))
         let deadline = time.now + .seconds(3)
         Task { await gateway.refreshServers(age: age, by: deadline) }
     }
 
-    /// How long a stream may be silent before its copy is compared with the server: the leader writes once a loop, pods
-    /// change only now and then.
+    /// Returns how long a watch can be idle before its cache is compared with the server. The leader writes once per HA
+    /// cycle, whereas pods change only occasionally.
     private func longestSilence(_ resource: KubernetesResource) -> Duration {
         resource == names.lockResource ? max(.seconds(3), timings.loopWait + .seconds(2)) : .seconds(90)
     }
@@ -53,7 +53,7 @@ extension KubernetesStore {
         for question in questions { try await question.value.get() }
     }
 
-    /// Reads all objects of a kind, and updates the copy with them.
+    /// Reads all objects of a resource and updates its cache.
     func list(_ resource: KubernetesResource, by deadline: Moment) async throws(StoreFailure) {
         let since = caches[resource]?.touches ?? 0
         let stream = streams[resource]
@@ -67,7 +67,7 @@ extension KubernetesStore {
         noteChanges()
         if let knownVersion, list.version.precedes(knownVersion) { return resynchronize(except: resource) }
         guard let stream, let now = streams[resource], now.number == stream.number else { return }
-        // The server is back, and the watch has not noticed yet.
+        // The server is reachable again, but the watch is still waiting to reconnect.
         if now.isCutOff { return restartWatch(resource) }
         guard now.isOpen else { return }
         if hadNews, stream.isOpen, stream.heardAt != nil {
@@ -78,7 +78,7 @@ extension KubernetesStore {
         }
     }
 
-    /// One object as the server has it now; nil when there is none.
+    /// Reads one object from the server. Returns nil if it does not exist.
     func look(
         at place: KubernetesPlace, by deadline: Moment
     ) async throws(StoreFailure) -> KubernetesObject? {

@@ -1,4 +1,5 @@
-// Beside a Lease: EndpointSlices that lead the cluster's Service to the leader, one for each family of addresses.
+// Maintains the EndpointSlices that route the cluster's Service to the leader when the lock is a Lease. There is one
+// per address family.
 
 import Logging
 import PatroniClusterModel
@@ -9,7 +10,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// An EndpointSlice of ours, as it is to be written. Pure.
+/// The desired state of an EndpointSlice that the agent manages.
 struct LeaderSlice: Sendable {
     var namespace: String
     var names: KubernetesNames
@@ -17,7 +18,7 @@ struct LeaderSlice: Sendable {
     var addresses: [String]
     var ports: [KubernetesSettings.Port]
     var pod: KubernetesObject?
-    /// The object with which Kubernetes deletes the slice.
+    /// The owner object. Kubernetes deletes the slice together with it.
     var owner: KubernetesObject?
 
     enum Family: String, Sendable, CaseIterable {
@@ -27,7 +28,7 @@ struct LeaderSlice: Sendable {
         init(of address: String) { self = address.contains(":") ? .ipv6 : .ipv4 }
     }
 
-    /// `isNew`: the address family is included, because it can't be changed later.
+    /// Returns the request body. The address family is included only if `isNew` is true, because it is immutable.
     func body(isNew: Bool) -> JSONObject {
         var labels = JSONObject(names.labels.map { ($0.name, .string($0.value)) })
         labels["kubernetes.io/service-name"] = .string(names.service)
@@ -93,8 +94,8 @@ extension KubernetesStore {
         return pod.podIPs.isEmpty ? [pod.podIP].compactMap { $0 } : pod.podIPs
     }
 
-    /// Writes the slices, and then checks them once per HA loop cycle, because the documented RBAC permissions do not include
-    /// watching them. Runs beside the turn: the lock decides which member leads, and must not wait for this.
+    /// Writes the slices, and then checks them once per HA cycle, because the documented RBAC permissions do not
+    /// include watching them. It runs in the background, because lock operations must not wait for it.
     func routeIfNeeded() {
         guard settings.leaderObject == .lease, routing == nil, !isClosed else { return }
         let addresses = ownAddresses
@@ -113,14 +114,14 @@ extension KubernetesStore {
         }
     }
 
-    /// Writes that are done or under way no longer tell where the slices lead.
+    /// Discards the results of finished and running writes, because they no longer show where the slices point.
     func forgetRoute() {
         routeAttempts += 1
         routed = nil
         routing = nil
     }
 
-    /// Empties the slices before the lock is released, because no member leads then.
+    /// Empties the slices before the lock is released, because the cluster then has no leader.
     func unroute(by deadline: Moment) async {
         await routing?.value
         guard settings.leaderObject == .lease, routed != nil else { return }
@@ -153,7 +154,7 @@ extension KubernetesStore {
         // Without permission to read the slice, it is patched blindly. A patch that changes nothing is not stored.
         if stored.refusal == .forbidden { return try await write(slice, by: deadline) }
         if stored.isDone ? slice.matches(stored.json) : slice.addresses.isEmpty { return }
-        // The change might be a new leader's, which the cache does not show yet.
+        // A new leader that the cache does not show yet might have made the change.
         let current = try await look(at: names.mainLock, by: deadline)
         guard current.flatMap({ LeaderRecord($0.annotations).leader }) == member.text else { return }
         logger.warning(

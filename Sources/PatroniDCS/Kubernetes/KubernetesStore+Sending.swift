@@ -1,5 +1,5 @@
-// Sending one write: PATCH or POST, on condition of the version that was seen. An outcome that can't be found out is reported
-// as unknown.
+// Sends one PATCH or POST, conditional on the last seen resource version. An outcome that cannot be determined is
+// reported as unknown.
 
 import PatroniClusterModel
 import PatroniDCSCore
@@ -7,28 +7,29 @@ import PatroniHA
 import PatroniHTTP
 import PatroniSupport
 
-/// What is to be written into one object.
+/// The changes to write to one object.
 struct KubernetesWrite: Sendable {
     var place: KubernetesPlace
     var annotations: [KubernetesEntry]
-    /// Endpoints: the new subsets; nil leaves them alone.
+    /// The new subsets of an Endpoints object, or nil to leave them unchanged.
     var subsets: JSON?
-    /// The manager under which the server records the write in `managedFields`; nil: the default.
+    /// The field manager under which the server records the write in `managedFields`, or nil for the default.
     var manager: String?
-    /// See ``KubernetesCall``.
+    /// See ``KubernetesRequest``.
     var retriesRefusals = false
 }
 
 extension KubernetesStore {
-    /// What became of one request.
+    /// The result of one write request.
     enum Sent: Sendable {
         case done(KubernetesObject)
-        /// The object exists already, or has another version. `wasRepeated`: an earlier attempt of ours may be the reason.
+        /// The object already exists or has a different version. If `wasRepeated` is true, an earlier attempt of this
+        /// write might be the cause.
         case conflict(wasRepeated: Bool)
         case absent
     }
 
-    /// Creates the object if it has to be absent; else changes it.
+    /// Creates the object if the condition is `absent`, and patches it otherwise.
     func send(
         _ write: KubernetesWrite, if condition: WriteCondition, by deadline: Moment
     ) async throws(StoreFailure) -> Sent {
@@ -61,8 +62,8 @@ extension KubernetesStore {
         return body
     }
 
-    /// A longer history, which Patroni or an earlier version has written, is shortened along with any other write to its
-    /// object: otherwise the configuration might have no room.
+    /// Adds a truncation of an oversized history, written by Patroni or an earlier version, to any other write to its
+    /// object. Otherwise the configuration might not fit.
     private func makingRoom(_ write: KubernetesWrite) -> KubernetesWrite {
         guard write.place == names.plain(names.configuration), let text = cached(write.place)?.annotations["history"],
             text.utf8.count > Self.longestHistory * 2, !write.annotations.contains(where: { $0.name == "history" }),
@@ -74,16 +75,17 @@ extension KubernetesStore {
         return write
     }
 
-    // MARK: until it is decided
+    // MARK: Compare-and-swap with retries
 
-    /// What a look at an object leads to.
+    /// The next step, chosen from the current state of an object.
     enum Decision {
         case write(KubernetesWrite)
         case end(WriteOutcome)
     }
 
-    /// Writes an object as `decide` says, and looks again whenever another write was faster. `isOurs`: the object holds what
-    /// was to be written, and an answer was lost. With `anyVersion` the object may have changed since it was seen.
+    /// Writes an object as `decide` specifies, and rereads it and retries after each conflict. The second argument of
+    /// `decide` is true if the object already contains the attempted write, whose response was lost. If `anyVersion` is
+    /// true, the write does not require the last seen version.
     func exchange(
         _ place: KubernetesPlace, anyVersion: Bool = false, by deadline: Moment,
         _ decide: (_ found: KubernetesObject?, _ isOurs: Bool) -> Decision
@@ -96,7 +98,7 @@ extension KubernetesStore {
             for _ in 0..<5 {
                 let isOurs = wasRepeated && tried?.annotations.areIn(found?.annotations ?? [:]) == true
                 switch decide(found, isOurs) {
-                // The copy may be a moment behind: the server decides.
+                // The cache might be slightly stale, so only a decision based on the server's state is final.
                 case .end(let outcome): if isCertain { return outcome }
                 case .write(let write):
                     tried = write

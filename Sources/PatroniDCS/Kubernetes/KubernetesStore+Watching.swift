@@ -1,4 +1,5 @@
-// The streams: one for every kind of object, resumed where it broke off, started anew when history was lost (DCS-168).
+// Runs one watch per resource. A watch resumes where it stopped, and restarts from a list if the history was lost
+// (DCS-168).
 
 import Logging
 import PatroniClusterModel
@@ -8,35 +9,35 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// One watch.
+/// The state of one watch.
 struct KubernetesStream: Sendable {
-    /// Numbers the streams: messages of an earlier one are ignored.
+    /// The sequence number of the stream. Messages from earlier streams are ignored.
     var number: Int
     var task: Task<Void, Never>
-    /// A server accepted it and it has not ended.
+    /// Whether a server has accepted the stream and it has not ended.
     var isOpen = false
-    /// When the last message came, or the copy was last compared with the server.
+    /// When the last message arrived or the cache was last compared with the server.
     var heardAt: Moment?
-    /// Its server could not be reached, and the stream waits to be started again.
+    /// Whether the server was unreachable and the stream is waiting to reconnect.
     var isCutOff = false
     /// The server has requested, with `Retry-After`, that no watch be opened before this time.
     var notBefore: Moment?
 
-    /// How long to wait after so many failures in a row. The waits grow, because a server that refuses watches, or ends each
-    /// at once, is busy. `chance`, from 0 to 1, spreads them, so that members don't come back together.
+    /// Returns the delay after consecutive failures. It grows because a server that rejects watches or ends them
+    /// immediately is overloaded. `jitter`, from 0 to 1, keeps members from reconnecting together.
     static func pause(failures: Int, chance: Double) -> Duration {
         let length = Duration.pause(after: failures + 1, first: .milliseconds(20), upTo: .seconds(30))
         return length - length * Int(chance * 1000) / 3000
     }
 }
 
-/// One line of a watch.
+/// One event from a watch.
 enum KubernetesEvent: Sendable {
     case changed(KubernetesObject)
     case removed(name: String, version: KeyVersion)
-    /// Nothing changed up to here.
+    /// No object has changed up to this version.
     case bookmark(KeyVersion)
-    /// The stream can't be used any more.
+    /// The stream is no longer usable.
     case failed(reason: String, retryAfter: Duration = .zero)
     case garbage
 
@@ -69,8 +70,8 @@ extension KubernetesStore {
         startWatch(resource)
     }
 
-    /// Reloads all caches after resource versions have gone back. A watch that started from a version which the server has
-    /// not reached yet stays open but reports nothing. `current` has just been listed.
+    /// Reloads all caches after resource versions have decreased. A watch that started from a version which the server
+    /// has not reached yet stays open but reports nothing. `current` is a resource that has just been listed.
     func resynchronize(except current: KubernetesResource? = nil) {
         guard !streams.isEmpty else { return }
         logger.warning(
@@ -101,7 +102,7 @@ extension KubernetesStore {
         !isClosed && streams[resource]?.number == number
     }
 
-    /// Runs one connection. Returns how long to wait before the next; nil: there is none.
+    /// Runs one connection. Returns the delay before the next one, or nil if the watch has been replaced or closed.
     private func runStream(
         _ resource: KubernetesResource, _ number: Int, _ failures: inout Int
     ) async -> Duration? {
@@ -115,7 +116,7 @@ extension KubernetesStore {
             if needsList { try await list(resource, by: deadline) }
             guard isCurrent(resource, number) else { return nil }
             try await follow(resource, number, from: caches[resource]?.version ?? KeyVersion(0), by: deadline)
-            // A server that ends a watch as soon as it has begun is no better than one that refuses it.
+            // A watch that the server ends immediately counts as a failure.
             failures = time.now - began < .seconds(1) ? failures + 1 : 0
         } catch {
             guard isCurrent(resource, number) else { return nil }
@@ -166,7 +167,7 @@ extension KubernetesStore {
         }
     }
 
-    /// False when the stream can't be used any more.
+    /// Processes a watch event. Returns false if the stream is no longer usable.
     private func hear(_ event: KubernetesEvent, of resource: KubernetesResource) -> Bool {
         streams[resource]?.heardAt = time.now
         switch event {
@@ -181,7 +182,7 @@ extension KubernetesStore {
         case .failed(let reason, let retryAfter):
             streams[resource]?.notBefore = time.now + retryAfter
             logger.info("kubernetes: the watch of \(resource.rawValue) ended: \(reason)")
-            // A list brings the copy up to date, whatever the reason was.
+            // Whatever the reason was, a new list brings the cache up to date.
             loseHistory(resource)
             return false
         case .garbage:

@@ -1,4 +1,4 @@
-// Writing the cluster's keys: annotations of the objects that hold everything but the lock.
+// Writes the cluster's keys, other than the leader lock, as annotations of Kubernetes objects.
 
 import Logging
 import PatroniClusterModel
@@ -9,7 +9,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension KubernetesStore {
-    // MARK: the plain objects
+    // MARK: Data objects
 
     func write(
         _ object: String, _ annotations: [KubernetesEntry], if condition: WriteCondition, by deadline: Moment
@@ -24,8 +24,8 @@ extension KubernetesStore {
             case .done(let object): return .written(object.version)
             case .absent: return .conflict
             case .conflict(let wasRepeated):
-                // Our copy is outdated, so the object is read in any case. A conflict after a lost answer may be with our own
-                // write: then our annotations are there (DCS-163).
+                // The cache is stale, so the object is always reread. After a lost response, the conflict might be with
+                // this client's own write, in which case its annotations are present (DCS-163).
                 let found = try await look(at: write.place, by: deadline)
                 guard wasRepeated, let found, annotations.areIn(found.annotations) else { return .conflict }
                 return .written(found.version)
@@ -51,7 +51,7 @@ extension KubernetesStore {
             if: version.map(WriteCondition.version) ?? .always, by: deadline)
     }
 
-    /// The configuration shares its object with other annotations: the object may exist without it.
+    /// The configuration shares its object with other annotations, so the object can exist without it.
     func restoreConfiguration(_ values: JSONObject, by deadline: Moment) async -> WriteOutcome {
         let annotation = KubernetesEntry("config", values.text())
         return await adding(annotation, over: { !StoredConfiguration.isReadable($0) }, by: deadline)
@@ -72,7 +72,8 @@ extension KubernetesStore {
         -> WriteOutcome
     {
         var annotations = list
-        // A write that changes nothing gets no new version, but a leader repeats its list to get one.
+        // A write that changes nothing does not create a new version, but the leader rewrites its list in order to get
+        // one.
         if let sync = cached(names.plain(names.sync)), annotations.areIn(sync.annotations) {
             annotations.append(KubernetesEntry("confirmed", time.wallTime.iso8601()))
         }
@@ -96,7 +97,8 @@ extension KubernetesStore {
         return await adding(annotation, over: { TimelineHistory(stored: $0) == last }, by: deadline)
     }
 
-    /// All annotations of an object may have 256 KiB; most of it is the configuration's.
+    /// The size limit of the history in bytes. An object's annotations are limited to 256 KiB, most of which is
+    /// reserved for the configuration.
     static let longestHistory = 64 << 10
 
     func claimTimeline(_ timeline: Timeline, after last: Timeline?, by deadline: Moment) async -> WriteOutcome {
@@ -104,7 +106,7 @@ extension KubernetesStore {
         return await adding(annotation, over: { Timeline(stored: $0) == last }, by: deadline)
     }
 
-    // MARK: the initialize key
+    // MARK: Initialize key
 
     func writeInitialize(_ identifier: SystemIdentifier, by deadline: Moment) async -> WriteOutcome {
         await write(
@@ -125,7 +127,7 @@ extension KubernetesStore {
         }
     }
 
-    /// All claims have the same value. When an answer was lost, `managedFields` tell whose claim it is.
+    /// All claims have the same value. If a response was lost, `managedFields` shows which member made the claim.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         await adding(KubernetesEntry("initialize", ""), as: claimant, by: deadline) { found, mayBeOurs in
             if found.writers[claimant]?.contains("initialize") == true { return .written(found.version) }
@@ -134,8 +136,8 @@ extension KubernetesStore {
         }
     }
 
-    /// Writes an annotation of the configuration's object where there is none of its name, or one that `isNothing`. Otherwise
-    /// `judge` says what the existing one means.
+    /// Writes an annotation to the configuration object if it is absent or `isReplaceable` accepts its value. Otherwise
+    /// `judge` determines the outcome from the existing annotation.
     private func adding(
         _ annotation: KubernetesEntry, over isNothing: (String) -> Bool = { _ in false },
         as manager: String? = nil, by deadline: Moment,
@@ -152,7 +154,7 @@ extension KubernetesStore {
         }
     }
 
-    // MARK: what belongs to no key
+    // MARK: Supporting objects
 
     /// When kube-controller-manager starts, it deletes all Endpoints that have neither a Service nor this annotation. The
     /// leader's Endpoints must not have it, because Kubernetes does not mirror annotated Endpoints into EndpointSlices.
@@ -179,7 +181,8 @@ extension KubernetesStore {
         }
     }
 
-    /// Kubernetes deletes Endpoints that have no Service (DCS-167).
+    /// Creates a headless Service for the configuration object, because Kubernetes deletes Endpoints that have no
+    /// Service (DCS-167).
     func makeConfigurationService(by deadline: Moment) async {
         guard names.resource == .endpoints, !hasConfigurationService, !isControl else { return }
         let metadata = KubernetesMetadata(
@@ -195,7 +198,7 @@ extension KubernetesStore {
         }
     }
 
-    /// Pods stay, with their last annotations (DCS-176), and so do the objects of a Citus cluster's other groups (DCS-202).
+    /// Pods and their annotations are not deleted (DCS-176), nor are the objects of other Citus groups (DCS-202).
     func deleteCluster(by deadline: Moment) async -> WriteOutcome {
         do throws(StoreFailure) {
             for resource in Set(watched.filter { $0 != .pods }) {
@@ -215,7 +218,7 @@ extension KubernetesStore {
 }
 
 extension TimelineHistory {
-    /// As many of the newest rows as fit into `bytes`.
+    /// Returns as many of the newest rows as fit into `bytes`.
     func newest(within bytes: Int) -> TimelineHistory {
         var left = bytes
         let kept = rows.reversed().prefix { row in

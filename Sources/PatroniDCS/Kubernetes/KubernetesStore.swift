@@ -1,4 +1,4 @@
-// The store in Kubernetes: one cluster's objects as one member sees them.
+// The Kubernetes DCS client: one member's access to the objects of one cluster.
 
 import Logging
 import PatroniClusterModel
@@ -9,7 +9,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Annotations of ConfigMaps or Endpoints and of pods, read from copies that watches keep fresh.
+/// Keeps the cluster state in annotations of ConfigMaps or Endpoints and of pods, and reads it from caches updated by
+/// watches.
 actor KubernetesStore: ConfigurationStore {
     nonisolated let kind = "kubernetes"
     nonisolated let abilities: StoreAbilities = .reportBesideLeader
@@ -30,36 +31,40 @@ actor KubernetesStore: ConfigurationStore {
     var caches: [KubernetesResource: KubernetesCache] = [:]
     var streams: [KubernetesResource: KubernetesStream] = [:]
     var leader = ObservedLeader()
-    /// The same for the older lock, which members hold too while they change over to a Lease.
+    /// The holder of the older lock, which members also take during a migration to a Lease.
     var olderLeader = ObservedLeader()
-    /// The leaders of a Citus cluster's groups, for the store of all groups.
+    /// The leader of each Citus group. Used only by the client that reads all groups.
     var groupLeaders: [Int: (lock: ObservedLeader, older: ObservedLeader)] = [:]
-    /// The addresses in the EndpointSlices, and when they were last written or checked. Nil: not written in this term as leader.
+    /// The addresses in the EndpointSlices, and when they were last written or checked. It is nil if they have not been
+    /// written since this member became the leader.
     var routed: (addresses: [String], at: Moment)?
     var routing: Task<Void, Never>?
-    /// Counts the calls of ``forgetRoute()``, so that a write that began before one is not taken for a later one.
+    /// The number of calls to ``invalidateRoute()``. It distinguishes writes that started before a call from later
+    /// ones.
     var routeAttempts = 0
-    /// The keys as last published; nil before the first complete look.
+    /// The keys for which changes were last reported. It is nil until all caches are populated.
     var told: [String: StoredKey]?
     var expiryAlarm: Task<Void, Never>?
     var isClosed = false
-    /// When the Endpoints were last found to lead elsewhere while we led.
+    /// When the Endpoints were last found to point elsewhere while this member was the leader.
     var misledAt: Moment?
 
-    /// Marks the claims of this process, also against those of an earlier process of the same name.
+    /// The field manager for this process's claims. It also distinguishes them from those of an earlier process with
+    /// the same member name.
     let claimant: String
-    /// What ``writeStatus`` returned last, for a report that need not be written again.
+    /// The version that ``writeStatus`` last returned. It is returned again if the status is unchanged.
     var statusVersion: KeyVersion?
-    /// The headless Service that keeps the configuration's Endpoints alive is there, or can't be made (DCS-167).
+    /// Whether the headless Service that preserves the configuration Endpoints exists or is not permitted to be created
+    /// (DCS-167).
     var hasConfigurationService = false
     /// The earliest time at which unprotected Endpoints are annotated again.
     var nextProtection: Moment?
     var isStripping = false
     var hasWarnedOfPod = false
     var hasToldOfLongHistory = false
-    /// The pods that Kubernetes has given up, and since when their agents have been silent.
+    /// The pods that Kubernetes considers lost or terminating, and when their agents last wrote.
     var silentPods = SilentPods()
-    /// When this member last wrote a sign of life, since Kubernetes gave up its pod.
+    /// When this member last wrote a heartbeat, while Kubernetes considers its pod lost or terminating.
     var confirmedAt: Moment?
 
     init(
@@ -77,7 +82,7 @@ actor KubernetesStore: ConfigurationStore {
         names = KubernetesNames(cluster, settings: settings)
         podLabels = PodLabels(settings: settings)
         claimant = "patroni-\(member.text.prefix(60))-\(time.now.nanoseconds)"
-        // A reader that sleeps loses the oldest news; any later one makes it read everything anyway.
+        // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
         (changes, news) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
@@ -94,9 +99,9 @@ actor KubernetesStore: ConfigurationStore {
         await gateway.close()
     }
 
-    // MARK: the copies
+    // MARK: Caches
 
-    /// The kinds of object that a turn reads.
+    /// The resources that an HA cycle reads.
     var watched: [KubernetesResource] {
         let resources: [KubernetesResource?] = [.pods, names.resource, names.lockResource, names.olderLock?.resource]
         return resources.compactMap { $0 }.unique
@@ -107,31 +112,31 @@ actor KubernetesStore: ConfigurationStore {
     var lock: KubernetesObject? { cached(names.mainLock) }
     var olderLock: KubernetesObject? { names.olderLock.flatMap(cached) }
 
-    /// The leader, by our own count of the ttl. While there are two locks, the holder of either keeps the others from
-    /// leading.
+    /// The leader, with the TTL measured on the local clock. While there are two locks, the holder of either one blocks
+    /// other members.
     var holder: String? {
         leader.holder(at: time.now, ttl: timings.ttl) ?? olderLeader.holder(at: time.now, ttl: timings.ttl)
     }
 
-    /// The last moment at which any member may lead, as far as we have seen.
+    /// The latest time at which any observed lock expires.
     private var leadersEnd: Moment? {
         [leader.end(ttl: timings.ttl), olderLeader.end(ttl: timings.ttl)].compactMap { $0 }.max()
     }
 
-    /// Takes in an object that the server has just shown.
+    /// Caches an object that the server has just reported.
     func take(_ object: KubernetesObject, as resource: KubernetesResource) {
         guard caches[resource, default: KubernetesCache()].set(object) else { return }
         noteChanges()
     }
 
-    /// Stores the response to a read or write that was sent when the cache's `touches` was `since`.
+    /// Stores the response to a read or write that was sent when the cache's `changeCount` was `since`.
     func confirm(_ object: KubernetesObject, as resource: KubernetesResource, since: Int) {
         let isRollback = caches[resource]?.isRollback(object, since: since) == true
         if caches[resource, default: KubernetesCache()].confirm(object, since: since) { noteChanges() }
         if isRollback { resynchronize() }
     }
 
-    /// The copies have changed: finds out who leads, and publishes what is news.
+    /// Updates the observed leader and reports the changes after a cache has changed.
     func noteChanges() {
         if let lock {
             leader.observe(lock.annotations, at: time.now)
@@ -144,19 +149,19 @@ actor KubernetesStore: ConfigurationStore {
         tell()
     }
 
-    /// Publishes the differences from the keys that were last published.
+    /// Reports the differences from the keys that were last reported.
     func tell() {
         guard !isControl, watched.allSatisfy({ caches[$0]?.isFilled == true }) else { return }
         let keys = view.keys
         defer { told = keys }
         guard let told else { return }
-        // Several keys share an object and its version: only a new value is news.
+        // Several keys share an object and its version, so only a new value counts as a change.
         for change in StoreChange.between(told, keys, comparingVersions: false) { news.yield(change) }
     }
 
     var view: KubernetesView { view(names, leader: holder) }
 
-    /// The objects of the cluster, or of the group, that has these names.
+    /// Returns the cached objects of the cluster or Citus group with these names.
     func view(_ names: KubernetesNames, leader: String?) -> KubernetesView {
         KubernetesView(
             lock: cached(names.mainLock) ?? names.olderLock.flatMap(cached), leader: leader,
@@ -164,17 +169,17 @@ actor KubernetesStore: ConfigurationStore {
             sync: cached(names.plain(names.sync)), pods: memberPods(names))
     }
 
-    /// The pods that count as members of the cluster, or of the group, that has these names.
+    /// Returns the pods that count as members of the cluster or Citus group with these names.
     func memberPods(_ names: KubernetesNames) -> [KubernetesObject] {
         let (now, ttl) = (time.now, timings.ttl)
         return (caches[.pods]?.objects.values.filter { names.isOurs($0) } ?? []).filter { pod in
-            // A single look can't tell for how long a pod has been silent.
+            // A single read cannot show how long a pod has gone without updates.
             if isControl { return pod.doubt?.isOver(at: time.wallTime, ttl: ttl) != true }
             return pod.name == member.text || !silentPods.isGone(pod.name, at: now, ttl: ttl)
         }
     }
 
-    /// No event tells that a record has expired, so an alarm does.
+    /// Starts a timer for the expiry of the leader record, because no watch event reports it.
     private func watchExpiry() {
         guard expiryAlarm == nil, !isControl, !isClosed, nextExpiry() != nil else { return }
         let time = time

@@ -1,14 +1,15 @@
-// From the objects to the keys that every store has, so that one reader understands them all (DCS-149 to DCS-153). Pure.
+// Maps Kubernetes objects to the keys that every DCS has, so that one parser handles all of them (DCS-149 to DCS-153).
+// Performs no I/O.
 
 import PatroniClusterModel
 import PatroniDCSCore
 import PatroniPorts
 import PatroniSupport
 
-/// The cluster's objects at one moment.
+/// A snapshot of the cluster's objects.
 struct KubernetesView: Sendable {
     var lock: KubernetesObject?
-    /// The leader by our own count of the ttl; nil: there is none, whatever the record says.
+    /// The leader, with the TTL measured on the local clock. If nil, there is no leader, even if the record names one.
     var leader: String?
     var configuration: KubernetesObject?
     var failover: KubernetesObject?
@@ -28,7 +29,7 @@ struct KubernetesView: Sendable {
         copy(lock, "failsafe", as: ClusterKey.failsafe)
         if let lock {
             if let leader {
-                // Renewals change the object all the time; the leader changes only with the count of transitions.
+                // Every renewal changes the object, so the transition count serves as the version of the leader key.
                 let count = lock.annotations["transitions"] ?? "0"
                 keys[ClusterKey.leader] = StoredKey(value: leader, version: KeyVersion(count))
             }
@@ -43,18 +44,18 @@ struct KubernetesView: Sendable {
         if let sync {
             let state = Self.texts(sync, ["leader", "quorum", "sync_standby"])
             keys[ClusterKey.sync] = StoredKey(value: state.text(), version: sync.version)
-            // One object holds both lists, so that no role needs a right for another name.
+            // One object holds both lists, so that Roles need no permission for another object name.
             keys[ClusterKey.successors] = StoredKey(
                 value: sync.annotations["successors"] ?? "{}", version: sync.version)
         }
-        // A pod whose agent has not published anything yet is no member.
+        // A pod is not a member until its agent has published a status.
         for pod in pods where pod.annotations["status"] != nil {
             copy(pod, "status", as: ClusterKey.member(MemberName(pod.name)))
         }
         return keys
     }
 
-    /// Nil when nothing was ever reported.
+    /// Returns nil if no status was ever reported.
     private static func status(_ annotations: [String: String]) -> JSONObject? {
         var status = JSONObject()
         if let text = annotations["optime"] { status["optime"] = Int64(text).map(JSON.int) ?? .string(text) }
@@ -70,7 +71,7 @@ struct KubernetesView: Sendable {
 
 /// The annotations that are written for each key.
 enum KubernetesWriting {
-    /// Parts that are not given stay as they are; empty ones disappear.
+    /// Fields that are nil are left unchanged, and empty ones are deleted.
     static func status(_ status: ClusterStatus) -> [KubernetesEntry] {
         var out: [KubernetesEntry] = []
         if let position = status.position { out.append(KubernetesEntry("optime", String(position.number))) }

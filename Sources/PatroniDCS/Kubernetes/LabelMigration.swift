@@ -1,4 +1,5 @@
-// Changing the values of the role label without a gap: which Services to change, and when it is safe. Pure.
+// Plans a change of the role label values without downtime: which Services to change, and when it is safe. Performs no
+// I/O.
 
 import PatroniConfiguration
 
@@ -8,17 +9,17 @@ package struct SelectingService: Sendable, Hashable {
     package var selector: [String: String]
 }
 
-/// The change of labels, in the two steps that an operator starts. While a Service selects by the temporary label, whose
-/// values never change, the members can be restarted with new values for the role label, one after the other.
+/// A label migration, in two steps that an administrator starts. While a Service selects the temporary label, whose
+/// values never change, the members can be restarted one at a time with new values for the role label.
 package struct LabelMigration: Sendable {
     package enum Step: String, Sendable, CaseIterable {
-        /// Services select by the temporary label from now on.
+        /// Switches the Services to the temporary label.
         case toTemporary = "to-temporary"
-        /// Services select by the role label again, with its new values.
+        /// Switches the Services back to the role label, with its new values.
         case toRole = "to-role"
     }
 
-    /// The change of one Service's selector.
+    /// A change to one Service's selector.
     package struct Turn: Sendable, Hashable {
         package var service: String
         package var removed: String
@@ -28,7 +29,7 @@ package struct LabelMigration: Sendable {
 
     let roleLabel: String
     let temporaryLabel: String
-    /// The role label's values by this configuration; all others are older values.
+    /// The configured values of the role label. All other values are outdated.
     let leaderValue: String
     let followerValue: String
 
@@ -39,14 +40,14 @@ package struct LabelMigration: Sendable {
         followerValue = settings.followerLabelValue
     }
 
-    /// The role that a value stands for, whether the value is configured now or was a default of some version.
+    /// Returns the role that a label value denotes. The value can be a configured one or the default of any version.
     private func role(of value: String) -> String? {
         if [leaderValue, "primary", "master"].contains(value) { return "primary" }
         if [followerValue, "replica"].contains(value) { return "replica" }
         return nil
     }
 
-    /// The changes that the step makes to these Services.
+    /// Returns the selector changes that the step makes to these Services.
     package func turns(_ step: Step, _ services: [SelectingService]) -> [Turn] {
         services.sorted { $0.name < $1.name }.compactMap { service in
             switch step {
@@ -62,7 +63,7 @@ package struct LabelMigration: Sendable {
         }
     }
 
-    /// Why the step would leave a gap now, one line for each pod; empty when it is safe.
+    /// Returns the reasons why the step would interrupt traffic, one per pod. The result is empty if the step is safe.
     package func obstacles(_ step: Step, pods: [(name: String, labels: [String: String])]) -> [String] {
         var lines: [String] = []
         let ordered = pods.sorted { $0.name < $1.name }

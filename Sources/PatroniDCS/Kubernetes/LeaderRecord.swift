@@ -1,8 +1,8 @@
-// The lock as it is stored in the leader object, and for how long it is valid (DCS-149, DCS-162). Pure values.
+// The leader lock as stored in the leader object, and its expiry (DCS-149, DCS-162).
 
 import PatroniSupport
 
-/// The lock's annotations, as they are written. Every renewal changes `renewTime`.
+/// The annotations of the leader lock. Every renewal changes `renewTime`.
 struct LeaderRecord: Sendable, Hashable {
     var leader: String?
     var ttl: String?
@@ -18,14 +18,14 @@ struct LeaderRecord: Sendable, Hashable {
         transitions = annotations["transitions"]
     }
 
-    /// What `name` writes to take or keep the lock: the count goes up when it changes hands, the time of acquisition
-    /// stays when it does not (DCS-163).
+    /// Returns the annotations that `name` writes to acquire or renew the lock. A new holder increments the transition
+    /// count, and a renewal preserves the acquisition time (DCS-163).
     static func claim(
         by name: String, over last: LeaderRecord?, ttl: Duration, at time: WallTime
     ) -> [KubernetesEntry] {
         let now = time.iso8601()
         let isSame = last?.leader == name
-        // A Lease counts in 32 bits; a count that can't go up starts again.
+        // The count in a Lease is a 32-bit integer, so it restarts instead of overflowing.
         let count = last?.transitions.flatMap { Int32($0) }.flatMap { $0 < .max ? $0 : nil } ?? 0
         // The count begins at zero for a record that never had a holder.
         let hadHolder = last.map { $0.leader != nil || $0.acquireTime != nil } ?? false
@@ -39,8 +39,8 @@ struct LeaderRecord: Sendable, Hashable {
     }
 }
 
-/// The record as we saw it, and since when. It is valid for its ttl from the moment when we first saw it in this form: the
-/// clocks of other machines don't count.
+/// The last observed leader record and when it was first observed. It is valid for its TTL from that time, so the
+/// clocks of other hosts are irrelevant.
 struct ObservedLeader: Sendable, Hashable {
     private(set) var record = LeaderRecord([:])
     private(set) var since: Moment?
@@ -52,14 +52,14 @@ struct ObservedLeader: Sendable, Hashable {
         since = now
     }
 
-    /// The last moment at which the holder may lead; nil when there is no holder.
+    /// Returns the time at which the lock expires, or nil if it has no holder.
     func end(ttl fallback: Duration) -> Moment? {
         guard record.leader != nil, let since else { return nil }
         let seconds = record.ttl.flatMap { Int64($0) } ?? 0
         return since + (seconds > 0 && seconds < 1_000_000 ? .seconds(seconds) : fallback)
     }
 
-    /// The leader; nil when there is none or the record has expired.
+    /// Returns the leader, or nil if there is none or the record has expired.
     func holder(at now: Moment, ttl: Duration) -> String? {
         guard let end = end(ttl: ttl), now <= end else { return nil }
         return record.leader

@@ -1,4 +1,4 @@
-// The lock in a Lease's own fields, translated from and to the annotations that the other kinds of lock have.
+// Translates between the fields of a Lease and the annotations that the other kinds of lock object use.
 
 import PatroniSupport
 
@@ -14,7 +14,7 @@ struct LeaseSpec: Sendable, Hashable {
         annotations["transitions"] = spec["leaseTransitions"]?.int.map { String($0) }
     }
 
-    /// The lock's part of `written` as the `spec` of a patch, and the rest.
+    /// Splits `written` into the `spec` of a Lease patch and the remaining annotations.
     static func split(_ written: [KubernetesEntry]) -> (spec: JSONObject, rest: [KubernetesEntry]) {
         var spec = JSONObject()
         var rest: [KubernetesEntry] = []
@@ -32,7 +32,7 @@ struct LeaseSpec: Sendable, Hashable {
         return (spec, rest)
     }
 
-    /// MicroTime requires six digits, and `Z` for UTC.
+    /// Converts a timestamp to MicroTime, which requires six fractional digits and `Z` for UTC.
     static func microTime(_ text: String) -> JSON {
         var bare = Substring(text)
         if bare.hasSuffix("+00:00") { bare = bare.dropLast(6) }

@@ -1,14 +1,15 @@
-// Pods that Kubernetes itself has given up: their objects outlive their agents, as a key with a session does not. Pure.
+// Tracks pods that Kubernetes considers lost or terminating. Unlike a key with a session, a pod object outlives its
+// agent. Performs no I/O.
 
 import PatroniSupport
 
-/// Why a pod may not be alive.
+/// The reason why a pod might be dead.
 enum PodDoubt: Sendable, Hashable {
-    /// Its containers have ended, and those of a pod never start again.
+    /// Its containers have terminated and will never be restarted.
     case ended
-    /// The kubelet of its node is silent. The agent may be alive all the same.
+    /// The kubelet on its node is not responding. The agent might still be running.
     case lostNode
-    /// It was deleted, and has to be gone by `end`, which is `grace` after the deletion.
+    /// The pod was deleted and must be gone by `end`, which is `grace` after the deletion.
     case deleted(grace: Duration, end: WallTime?)
 
     init?(_ pod: JSON) {
@@ -27,8 +28,8 @@ enum PodDoubt: Sendable, Hashable {
         }
     }
 
-    /// A kubelet names a container's reason when a pod is not ready. The node controller, which marks the pods of a silent
-    /// kubelet, doesn't.
+    /// Returns whether the node controller marked the pod as not ready because its kubelet is unresponsive. A kubelet
+    /// reports a container-related reason, whereas the node controller does not.
     private static func isUnready(_ status: JSON?) -> Bool {
         guard let ready = status?["conditions"]?.array?.first(where: { $0["type"]?.string == "Ready" }) else {
             return false
@@ -36,7 +37,8 @@ enum PodDoubt: Sendable, Hashable {
         return ready["status"]?.string == "False" && ["", "NodeNotReady"].contains(ready["reason"]?.string ?? "")
     }
 
-    /// For a single look, which can't tell for how long a pod has been silent.
+    /// Returns whether the pod is dead, judging by a single read, which cannot show how long it has gone without
+    /// updates.
     func isOver(at time: WallTime, ttl: Duration) -> Bool {
         switch self {
         case .ended: true
@@ -46,19 +48,19 @@ enum PodDoubt: Sendable, Hashable {
     }
 }
 
-/// Since when the agents of pods in doubt have been silent. An agent whose pod is in doubt goes on writing, and is a member
+/// Tracks when the agents of disrupted pods last wrote. Such an agent keeps writing heartbeats, and it remains a member
 /// for as long as it does.
 struct SilentPods: Sendable {
     private struct Sighting: Sendable, Hashable {
         var doubt: PodDoubt
-        /// What its agent has written last.
+        /// The annotation values that the agent last wrote.
         var words: [String?]
         var since: Moment
     }
 
     private var sightings: [String: Sighting] = [:]
 
-    /// The annotation by which an agent shows that it is alive though nothing has changed.
+    /// The annotation with which an agent shows that it is alive when nothing else has changed.
     static let sign = "confirmed"
 
     mutating func look(at pods: some Sequence<KubernetesObject>, at now: Moment) {
@@ -73,7 +75,7 @@ struct SilentPods: Sendable {
         sightings = seen
     }
 
-    /// True once a member's key with a session would have expired.
+    /// Returns true once a member key attached to a session would have expired.
     func isGone(_ name: String, at now: Moment, ttl: Duration) -> Bool {
         guard let sighting = sightings[name] else { return false }
         return switch sighting.doubt {

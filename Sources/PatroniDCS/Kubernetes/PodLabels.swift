@@ -1,14 +1,15 @@
-// Which labels a member's pod should have (DCS-154 to DCS-156). Pure.
+// Computes the desired labels of a member's pod (DCS-154 to DCS-156). Performs no I/O.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The rule by which pods are labelled.
+/// The rules for labelling pods.
 struct PodLabels: Sendable {
     let settings: KubernetesSettings
 
-    /// The labels of a member that publishes `member`. The holder of the lock is the leader, whatever its server does.
+    /// Returns the labels for a member with the status `member`. The lock holder is labelled as the leader, regardless
+    /// of the state of PostgreSQL.
     func wanted(for member: JSONObject, isLeader: Bool) -> [KubernetesEntry] {
         let state = member["state"]?.string
         let role = member["role"]?.string
@@ -37,8 +38,8 @@ struct PodLabels: Sendable {
             MemberState.initializing, .runningCustomBootstrap, .startingAfterCustomBootstrap, .creatingReplica,
         ].map(\.rawValue))
 
-    /// The labels to remove from another member's pod that still has the leader's label without leading: its own agent may be
-    /// dead. Empty when there are none.
+    /// Returns the leader labels to remove from the pod of a member that is not the leader, whose own agent might be
+    /// dead. The result is empty if there are none.
     func stale(in labels: [String: String]) -> [KubernetesEntry] {
         var wishes: [KubernetesEntry] = []
         let leaders = [settings.leaderLabelValue, settings.standbyLeaderLabelValue]

@@ -1,40 +1,41 @@
-// One request to a store's servers, repeated until one of them answers or the time is over. Pure: it says what to do next,
-// and StoreGateway does it.
+// The retry state machine for one DCS request, which is repeated until a server responds or the deadline passes. It
+// performs no I/O: `StoreGateway` executes its steps.
 
 import PatroniClusterModel
 import PatroniDCSCore
 import PatroniSupport
 
-/// Rounds in which every server is asked once, with growing waits in between (DCS-055).
+/// Retries in rounds that try each server once, with growing delays between rounds (DCS-055).
 struct Attempts<Server: Sendable>: Sendable {
     enum Step: Sendable {
-        /// Begin a round with the servers that are known by this moment: the rest of the time is for asking them.
+        /// Start a round with the servers that are found by this time. The remaining time is reserved for the requests.
         case findServers(by: Moment)
         case ask(Server, until: Moment)
-        /// No server of the round has answered. Members spread the wait, so that they don't come back all at once.
+        /// No server responded in this round. Members add jitter to the delay, so that they do not all retry at once.
         case wait(Duration, atLeast: Duration)
-        /// Nil: there was no time for a single attempt.
+        /// Stop retrying. The failure is nil if there was no time for even one attempt.
         case giveUp(StoreFailure?)
     }
 
     private let tries: [Int]
     private let isUrgent: Bool
     private let deadline: Moment
-    /// The servers of this round that were not asked yet; nil before the round has begun.
+    /// The servers that have not been tried in this round, or nil before the round starts.
     private var left: ArraySlice<Server>?
-    /// How long each server of this round may take.
+    /// The timeout for each server in this round.
     private var share: Duration = .zero
     private(set) var failedRounds = 0
-    /// An attempt that got no answer may have been carried out.
+    /// Whether an attempt that received no response might have been applied.
     private(set) var mayHaveHappened = false
     private var refusal: StoreFailure?
     private var failure: StoreFailure?
-    /// The last attempt had so little time that its failure tells nothing about the server.
+    /// Whether the last attempt had so little time that its failure is no evidence about the server.
     private var isCutShort = false
     private var askedWait: Duration = .zero
 
-    /// `tries`: how often each server can be asked within the time when there is one, when there are two, and so on; the
-    /// last number counts for all larger clusters. So a server that hangs never costs all of the time.
+    /// `tries` gives the number of attempts per server that must fit before the deadline, for one server, two servers,
+    /// and so on. The last entry applies to all larger clusters. A hanging server therefore never uses up the whole
+    /// timeout.
     init(tries: [Int], isUrgent: Bool = true, by deadline: Moment) {
         (self.tries, self.isUrgent, self.deadline) = (tries, isUrgent, deadline)
     }
@@ -45,8 +46,8 @@ struct Attempts<Server: Sendable>: Sendable {
             left = nil
             failedRounds += 1
             defer { askedWait = .zero }
-            // Half of the time is kept for more tries, however long a busy server wants to be left alone: a lease may run
-            // out at the deadline.
+            // Half of the remaining time is reserved for more attempts, whatever delay a busy server requests, because
+            // a lease might expire at the deadline.
             return .wait(
                 .pause(after: failedRounds, isUrgent: isUrgent), atLeast: min(askedWait, (deadline - now) / 2))
         }
@@ -66,9 +67,9 @@ struct Attempts<Server: Sendable>: Sendable {
         share = max(.seconds(1), (deadline - now) / (count * tries[min(count, tries.count) - 1]))
     }
 
-    /// Takes in why the last step had no result.
+    /// Records the failure of the last step.
     mutating func note(_ problem: RequestFailure) {
-        // Where no server was found, the round is over.
+        // If no server was found, the round is over.
         left = left ?? []
         switch problem {
         case .refused(let failure): refusal = failure
@@ -80,7 +81,7 @@ struct Attempts<Server: Sendable>: Sendable {
     }
 
     private mutating func note(_ failure: StoreFailure, _ wait: Duration?) {
-        // An attempt cut short must not hide an earlier, more telling failure.
+        // An attempt that was cut short must not hide an earlier, more informative failure.
         if !isCutShort || self.failure == nil { self.failure = failure }
         askedWait = wait ?? .zero
     }

@@ -1,12 +1,12 @@
-// Cuts an endless answer into lines: etcd and Kubernetes send one JSON document on each.
+// Splits a streaming response into lines. etcd and Kubernetes send one JSON document per line.
 
 struct LineReader: Sendable {
     private var rest: [UInt8] = []
-    /// No store takes objects of more than 1.5 MiB.
+    /// The maximum line length. No DCS accepts objects larger than 1.5 MiB.
     private static let limit = 8 << 20
 
-    /// The lines that are complete, without empty ones. What is longer than any message is handed over as it is: the
-    /// store's reader takes it for garbage.
+    /// Returns the complete, non-empty lines. Data that exceeds the limit is returned as it is, and the caller rejects
+    /// it as malformed.
     mutating func feed(_ bytes: [UInt8]) -> [[UInt8]] {
         rest += bytes
         var lines: [[UInt8]] = []
@@ -17,7 +17,7 @@ struct LineReader: Sendable {
         return rest.count > Self.limit ? lines + finish() : lines
     }
 
-    /// A last line that lacks its line end.
+    /// Returns the last line if it has no trailing newline.
     mutating func finish() -> [[UInt8]] {
         defer { rest = [] }
         return rest.isEmpty ? [] : [rest]

@@ -1,29 +1,31 @@
-// What becomes of a request to a store's servers, in the words that all stores share: it was answered, it was not carried
-// out, or its outcome is unknown.
+// The outcomes of a request that every DCS type shares: the server responded, the request was not applied, or the
+// outcome is unknown.
 
 import PatroniClusterModel
 import PatroniHTTP
 
-/// The server's decision: it has carried out the request, or says which condition did not hold.
+/// A definite response: the server either applied the request or reported a failed condition.
 @dynamicMemberLookup
 struct Answered<Answer: Sendable>: Sendable {
     var value: Answer
-    /// An earlier attempt of the same request may have been carried out, and be the reason for what the server says now.
+    /// Whether an earlier attempt of the same request might have been applied and might explain this response.
     var wasRepeated: Bool
 
     subscript<Part>(dynamicMember part: KeyPath<Answer, Part>) -> Part { value[keyPath: part] }
 }
 
-/// Why one attempt at one server has no answer.
+/// The reason why one attempt at one server failed.
 enum RequestFailure: Error, Sendable {
-    /// The request was not carried out, and asking again is of no use: wrong password, missing right, senseless request.
+    /// The request was not applied and retrying is useless, as with a wrong password, a missing permission or an
+    /// invalid request.
     case refused(StoreFailure)
-    /// The request was not carried out. Another server, or the same one later, may do it; `after`: it asked for this wait.
+    /// The request was not applied. Another server or a later attempt might succeed. `after` is the delay that the
+    /// server requested.
     case notDone(StoreFailure, after: Duration? = nil)
-    /// The request may have been carried out: its answer was lost, or leaves that open.
+    /// The request might have been applied. The response was lost or inconclusive.
     case unknown(StoreFailure, after: Duration? = nil)
 
-    /// The network's failure. `prefix` names the store, and the server if the failure doesn't.
+    /// Converts a network failure. `prefix` names the DCS, and the server if the failure does not.
     init(_ prefix: String, _ failure: HTTPFailure) {
         let told = StoreFailure(.unreachable, "\(prefix) \(failure)")
         self = failure.wasNotSent ? .notDone(told) : .unknown(told)

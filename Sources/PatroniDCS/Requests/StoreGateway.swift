@@ -1,32 +1,33 @@
-// The one loop that asks a store's servers: every request to etcd, Consul, ZooKeeper and Kubernetes is repeated here.
+// The retry loop for all requests to etcd, Consul, ZooKeeper and Kubernetes.
 
 import Logging
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 
-/// What asks the servers of one store.
+/// A client that sends requests to the servers of one DCS.
 protocol StoreGateway: Actor {
     associatedtype Server: Sendable
 
-    /// The store's name in messages.
+    /// The name of the DCS in messages.
     static var name: String { get }
-    /// How often each server can be asked within the time: see ``Attempts``.
+    /// The number of attempts per server that must fit before the deadline. See ``RetrySchedule``.
     static var tries: [Int] { get }
     nonisolated var time: any TimeSource { get }
     nonisolated var logger: Logger { get }
 
-    /// The servers to ask, the one in use first. `isAgain`: no server has answered in the round before.
+    /// Returns the servers to try, the current one first. `isRetry` is true if no server responded in the previous
+    /// round.
     func candidates(isAgain: Bool, by deadline: Moment) async throws(RequestFailure) -> [Server]
-    /// The server has answered after others had not: it is asked first from now on.
+    /// Makes `server` the first one to try, after it responded and others did not.
     func prefer(_ server: Server)
-    /// No server has answered.
+    /// Called after a round in which no server responded.
     func doubtServers()
 }
 
 extension StoreGateway {
-    /// Asks server after server until one answers. The failure is the most telling one; whether the request was carried out is
-    /// not known then.
+    /// Tries the servers in order until one responds. Throws the most informative failure, in which case it is unknown
+    /// whether the request was applied.
     func repeating<Answer: Sendable>(
         isUrgent: Bool = true, by deadline: Moment,
         _ ask: (Server, Moment) async throws(RequestFailure) -> Answer
@@ -43,7 +44,8 @@ extension StoreGateway {
                     isFirst = true
                 case .ask(let server, let end):
                     let answer = try await ask(server, end)
-                    // An answer of the first moves nothing: another call may have found a better server since.
+                    // A response from the first server changes nothing, because a concurrent request might have found a
+                    // better server since.
                     if !isFirst { prefer(server) }
                     return Answered(value: answer, wasRepeated: attempts.mayHaveHappened)
                 case .wait(let pause, let least):

@@ -1,4 +1,4 @@
-// Finds ZooKeeper's servers by asking Exhibitor from time to time (DCS-143).
+// Discovers the ZooKeeper servers by polling Exhibitor (DCS-143).
 
 import Logging
 import PatroniClusterModel
@@ -12,14 +12,14 @@ actor Exhibitor {
     private let time: any TimeSource
     private let logger: Logger
     private let http: HTTPTransport
-    /// The servers of the last answer, valid until the next one.
+    /// The servers from the last response.
     private var known: [Endpoint] = []
     private var nextLook: Moment?
     private var isAsking = false
 
-    /// How long one Exhibitor may take.
+    /// The timeout for each Exhibitor host.
     private static let patience: Duration = .seconds(3.1)
-    /// The wait after a round without an answer.
+    /// The delay after a round in which no host responded.
     private static let pause: Duration = .seconds(5)
 
     init(_ settings: ExhibitorSettings, time: any TimeSource, logger: Logger) throws(HTTPFailure) {
@@ -29,7 +29,8 @@ actor Exhibitor {
         http = try HTTPTransport(time: time)
     }
 
-    /// Returns at once when some servers are known, and asks in the background. Nil: Exhibitor has never answered.
+    /// Returns immediately if any servers are known, and polls in the background. Returns nil if Exhibitor has never
+    /// responded.
     func servers(by deadline: Moment) async -> [Endpoint]? {
         if nextLook.map({ time.now >= $0 }) ?? true, !isAsking {
             isAsking = true
@@ -41,7 +42,8 @@ actor Exhibitor {
 
     private func look() async {
         defer { isAsking = false }
-        // Exhibitor runs beside each server: those it has named may be there when the configured ones are gone.
+        // Exhibitor runs on every ZooKeeper host, so the discovered hosts might be available when the configured ones
+        // are not.
         var hosts = known.map(\.host)
         hosts += settings.hosts.filter { !hosts.contains($0) }
         for host in hosts {

@@ -1,4 +1,4 @@
-// One connection to one server, with its session. Answers come in the order of the requests.
+// A connection to one ZooKeeper server, with its session. Responses arrive in request order.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -6,13 +6,13 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// A session by which the servers know us; another connection can continue it.
+/// A ZooKeeper session. It can be resumed on another connection.
 struct ZooKeeperSession: Sendable, Hashable {
     var number: Int64
     var password: [UInt8]
     var validity: Duration
 
-    /// The session's name in `StoredKey`.
+    /// The session ID as used in `StoredKey`.
     var id: String { Self.id(number) }
     static func id(_ number: Int64) -> String { "0x" + String(UInt64(bitPattern: number), radix: 16) }
 }
@@ -28,21 +28,22 @@ final class ZooKeeperConnection: Sendable {
         self.settings = settings
     }
 
-    /// Continues `session`, or makes one that lasts for `ttl`. Nil: the session has ended.
+    /// Resumes `session`, or creates one that lasts for `ttl`. Returns nil if the session has expired.
     ///
-    /// The leading server hears of it before we have the answer, and counts the ttl from then on.
+    /// The ZooKeeper leader is informed before the response is sent, and it measures the TTL from that time.
     static func open(
         _ line: ZooKeeperLine, _ session: ZooKeeperSession?, ttl: Duration, _ settings: ZooKeeperSettings,
         by deadline: Moment
     ) async throws(RequestFailure) -> ZooKeeperConnection? {
         var hello = RecordWriter()
-        // The protocol's version, and the last transaction seen, which stays zero: outdated answers are detected elsewhere.
+        // The protocol version and the last seen transaction ID. The latter is always zero, because stale responses are
+        // detected elsewhere.
         hello.int(0)
         hello.long(0)
         hello.int(Int32(clamping: ttl.inNanoseconds / 1_000_000))
         hello.long(session?.number ?? 0)
         hello.data(session?.password ?? [UInt8](repeating: 0, count: 16))
-        // No read-only mode: a server that has lost the others is of no use.
+        // Disable read-only mode, because a server that has lost quorum is of no use.
         hello.flag(false)
         let message = try await line.ask([hello.bytes], by: deadline)[0]
         let granted: ZooKeeperSession
@@ -64,7 +65,7 @@ final class ZooKeeperConnection: Sendable {
     private func logIn(by deadline: Moment) async throws(RequestFailure) {
         for login in settings.logins {
             var request = RecordWriter()
-            // The fixed number of a login's request, and its type.
+            // The fixed request ID and the opcode of an authentication request.
             request.int(-4)
             request.int(100)
             request.int(0)
@@ -84,10 +85,10 @@ final class ZooKeeperConnection: Sendable {
 
     var hasEnded: Bool { line.hasEnded }
     var isQuiet: Bool { line.isQuiet }
-    /// A watched node has changed. Ends with the connection.
+    /// Yields when a watched node changes. The stream ends with the connection.
     var events: AsyncStream<Void> { line.events }
 
-    /// Returns successes, and refusals about a node's existence or version; throws everything else.
+    /// Returns successful responses and errors about a node's existence or version. Throws all other errors.
     func ask(_ requests: [ZooKeeperRequest], by deadline: Moment) async throws(RequestFailure) -> [ZooKeeperAnswer] {
         let messages = requests.enumerated().map { $1.message(Int32($0 + 1), settings.grants) }
         var answers: [ZooKeeperAnswer] = []
@@ -101,7 +102,7 @@ final class ZooKeeperConnection: Sendable {
                 throw .refused(
                     StoreFailure(
                         .denied, "zookeeper \(line.server): it refuses us: check auth_data, cert and set_acls"))
-            // A new connection shows what has become of the session.
+            // The next connection determines the state of the session.
             case .sessionExpired, .sessionMoved, .loginFailed, nil:
                 line.close()
                 throw .notDone(StoreFailure(.unavailable, "zookeeper \(line.server): error \(answer.error)"))
@@ -110,10 +111,10 @@ final class ZooKeeperConnection: Sendable {
         return answers
     }
 
-    /// Closes the connection; the session stays.
+    /// Closes the connection and leaves the session open.
     func close() { line.close() }
 
-    /// Ends the session, and the connection with it.
+    /// Ends the session and closes the connection.
     func leave(by deadline: Moment) async {
         _ = try? await ask([.leave], by: deadline)
         line.close()

@@ -1,4 +1,4 @@
-// The server in use, and the session that outlives every connection.
+// Manages the current ZooKeeper server and the session, which outlives individual connections.
 
 import Logging
 import PatroniClusterModel
@@ -9,8 +9,8 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// All requests share the connection that has the session. So it is not the loop that chooses the server, but ``open(by:)``,
-/// by `position`.
+/// All requests share the connection that holds the session. The server is therefore chosen by ``open(by:)`` from
+/// `serverIndex`, not by the retry loop.
 actor ZooKeeperGateway: StoreGateway {
     static let name = "zookeeper"
     static let tries = [2]
@@ -20,7 +20,7 @@ actor ZooKeeperGateway: StoreGateway {
     private let connector: MessageConnector
     private let exhibitor: Exhibitor?
     private var servers: [Endpoint]
-    /// Chooses the server, and grows when that fails.
+    /// Selects the server. It is incremented when the server fails.
     private var position: Int
     private var current: Endpoint?
     private(set) var generation = 0
@@ -28,7 +28,7 @@ actor ZooKeeperGateway: StoreGateway {
     private var connection: ZooKeeperConnection?
     private var session: ZooKeeperSession?
     private var ttl = StoreTimings().ttl
-    /// Keys may hang on the session: it has to outlive this process, which may be restarted.
+    /// Whether keys might be attached to the session. It must then outlive this process, which might be restarting.
     private var isSessionKept = false
     private var isOpening = false
 
@@ -37,7 +37,7 @@ actor ZooKeeperGateway: StoreGateway {
         self.time = time
         self.logger = logger
         connector = try MessageConnector(tls: settings.usesTLS ? settings.tls : nil)
-        // Members begin at different servers, so that not all depend on the first.
+        // Members start with different servers, so that they do not all depend on the first one.
         position = Int(seed.magnitude % 1000)
         switch settings.servers {
         case .listed(let endpoints): (servers, exhibitor) = (endpoints, nil)
@@ -45,9 +45,9 @@ actor ZooKeeperGateway: StoreGateway {
         }
     }
 
-    // MARK: sessions
+    // MARK: Sessions
 
-    /// Makes another session. Keys that hang on the earlier one stay until it expires.
+    /// Creates a new session. Keys attached to the previous one remain until it expires.
     func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
         try await repeating(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
             try await takeTurn(by: end)
@@ -59,16 +59,16 @@ actor ZooKeeperGateway: StoreGateway {
         }.value
     }
 
-    /// Renews by a new connection: only then has the leading server heard of the session when we have the answer. Of other
-    /// requests the connected server tells it later, or never when it has lost the others, and the leading server may end a
-    /// session that we think alive.
+    /// Renews the session by reconnecting, because only then does the response prove that the ZooKeeper leader has seen
+    /// the renewal. For other requests, the connected server informs the leader later, or never if it is isolated, and
+    /// the leader might expire a session that this client considers valid.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(StoreFailure) -> SessionGrant? {
         try await repeating(isUrgent: isUrgent, by: deadline) { _, end throws(RequestFailure) in
             try await takeTurn(by: end)
             defer { isOpening = false }
-            // Requests that still wait on the old connection would get no answer.
+            // Requests still pending on the old connection would receive no response.
             let patience = time.now + (end - time.now) / 4
             while let connection, !connection.isQuiet, time.now < patience {
                 await time.sleep(until: time.now + .milliseconds(1))
@@ -79,9 +79,9 @@ actor ZooKeeperGateway: StoreGateway {
         }.value
     }
 
-    // MARK: questions
+    // MARK: Requests
 
-    /// Nil: `session`, in which the requests were to be sent, has ended.
+    /// Sends requests. The result is nil if `session`, in which they had to be sent, has expired.
     func ask(
         _ requests: [ZooKeeperRequest], in session: String? = nil, isUrgent: Bool, by deadline: Moment
     ) async throws(StoreFailure) -> Answered<[ZooKeeperAnswer]?> {
@@ -101,7 +101,7 @@ actor ZooKeeperGateway: StoreGateway {
         }
     }
 
-    /// Opens a connection with a session of its own, on which no key hangs. `attempt` chooses the server.
+    /// Opens a connection with a separate session, to which no key is attached. `attempt` selects the server.
     func another(attempt: Int, by deadline: Moment) async throws(StoreFailure) -> ZooKeeperConnection {
         do throws(RequestFailure) {
             let servers = try await candidates(isAgain: false, by: deadline)
@@ -118,9 +118,10 @@ actor ZooKeeperGateway: StoreGateway {
         connection = nil
     }
 
-    // MARK: connections
+    // MARK: Connections
 
-    /// One connection is opened at a time: two would each make a session, or take it from each other.
+    /// Waits for the exclusive right to open a connection. Two concurrent attempts would each create a session, or take
+    /// the session from each other.
     private func takeTurn(by deadline: Moment) async throws(RequestFailure) {
         while isOpening {
             guard time.now < deadline else {
@@ -131,9 +132,9 @@ actor ZooKeeperGateway: StoreGateway {
         isOpening = true
     }
 
-    /// Continues the session; when it has ended, makes another.
+    /// Connects and resumes the session, or creates a new one if it has expired.
     private func open(by deadline: Moment) async throws(RequestFailure) -> ZooKeeperConnection {
-        // A server that broke the connection is tried last.
+        // A server that closed the connection is tried last.
         if connection?.hasEnded == true { position += 1 }
         connection?.close()
         connection = nil
@@ -167,7 +168,7 @@ actor ZooKeeperGateway: StoreGateway {
     func prefer(_ server: Endpoint) {}
     func doubtServers() {}
 
-    /// The servers as Exhibitor names them now, or as they are configured.
+    /// Returns the servers that Exhibitor currently reports, or the configured ones.
     func candidates(isAgain: Bool, by deadline: Moment) async throws(RequestFailure) -> [Endpoint] {
         if let exhibitor, let found = await exhibitor.servers(by: deadline), found != servers {
             logger.info("exhibitor: ZooKeeper's servers are \(found.map(\.description).joined(separator: ", "))")

@@ -1,4 +1,4 @@
-// Requests and answers as bytes: matches them, and ends the wait at the deadline.
+// Matches raw ZooKeeper responses to their requests and enforces deadlines.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -7,7 +7,8 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-/// One connection. A request without an answer in time ends it: a late answer would be taken for the next request's.
+/// One connection. A request that times out closes it, because a late response would be mistaken for that of the next
+/// request.
 final class ZooKeeperLine: Sendable {
     private struct Question {
         var missing: Int
@@ -18,15 +19,15 @@ final class ZooKeeperLine: Sendable {
     private struct State {
         var connection: MessageConnection?
         var end: HTTPFailure?
-        /// In the order in which they were sent.
+        /// The batches that await responses, in the order in which they were sent.
         var questions: [Question] = []
-        /// The numbers of the requests that still wait.
+        /// The sequence numbers of the requests that are still waiting.
         var waiting: Set<Int> = []
         var count = 0
     }
 
     let server: Endpoint
-    /// One element stands for all events that have not been handled yet.
+    /// One element represents all events that have not been handled yet.
     let events: AsyncStream<Void>
     private let event: AsyncStream<Void>.Continuation
     private let time: any TimeSource
@@ -61,7 +62,7 @@ final class ZooKeeperLine: Sendable {
         .unknown(StoreFailure(.protocolViolation, "zookeeper \(server): its answer makes no sense: is it ZooKeeper?"))
     }
 
-    /// Sends all messages, and waits for as many answers.
+    /// Sends all messages and waits for one response to each.
     func ask(_ messages: [[UInt8]], by deadline: Moment) async throws(RequestFailure) -> [[UInt8]] {
         let number = state.withLock { state in
             state.count += 1
@@ -70,7 +71,7 @@ final class ZooKeeperLine: Sendable {
         }
         let alarm = time.alarm(at: deadline) { [weak self] in self?.giveUp(number) }
         defer {
-            // An alarm that was called off may still ring: then its request must not count as waiting.
+            // A cancelled alarm might still fire, so the request must no longer count as waiting.
             state.withLock { _ = $0.waiting.remove(number) }
             alarm.callOff()
         }
@@ -82,7 +83,7 @@ final class ZooKeeperLine: Sendable {
         let end = state.withLock { state -> HTTPFailure? in
             if let end = state.end { return end }
             state.questions.append(Question(missing: messages.count, asker: asker))
-            // Sent under the lock, so that requests and answers have the same order.
+            // Send under the lock, so that the pending batches are in the same order as the responses.
             state.connection?.send(messages)
             return nil
         }
@@ -97,7 +98,7 @@ final class ZooKeeperLine: Sendable {
     private func take(_ message: Result<[UInt8], HTTPFailure>) {
         switch message {
         case .failure(let failure): finish(failure)
-        // The number -1 belongs to no request: the message is a watch's event.
+        // A message with request ID -1 is a watch event.
         case .success(let bytes) where bytes.starts(with: [255, 255, 255, 255]): event.yield()
         case .success(let bytes):
             let answered = state.withLock { state -> Question? in

@@ -1,4 +1,4 @@
-// How ZooKeeper encodes values: numbers with the highest byte first, texts and lists behind their length.
+// ZooKeeper's wire encoding: big-endian integers, and length-prefixed strings and lists.
 
 struct RecordWriter {
     private(set) var bytes: [UInt8] = []
@@ -19,7 +19,7 @@ struct RecordWriter {
     }
 }
 
-/// The answer is cut short, or has impossible values.
+/// The response is truncated or contains invalid values.
 struct RecordError: Error {}
 
 struct RecordReader: Sendable {
@@ -33,7 +33,7 @@ struct RecordReader: Sendable {
 
     mutating func data() throws(RecordError) -> [UInt8] {
         let length = try int()
-        // A missing value is written as minus one.
+        // A length of -1 encodes a null value.
         return length < 0 ? [] : Array(try take(Int(length)))
     }
 
@@ -58,22 +58,22 @@ struct RecordReader: Sendable {
 
 /// A node's metadata.
 struct NodeState: Sendable, Hashable {
-    /// The transactions that created the node and that last wrote it.
+    /// The IDs of the transactions that created the node and that last modified it.
     var created: Int64
     var written: Int64
-    /// Counts the writes since the node was created.
+    /// The number of writes since the node was created.
     var version: Int32
-    /// How many nodes were ever created below it.
+    /// The total number of child nodes ever created.
     var creations: Int64
-    /// The session with which the node is deleted; zero: none.
+    /// The session that owns an ephemeral node, or zero for a persistent node.
     var owner: Int64
-    /// The last transaction that created or deleted a node below it.
+    /// The last transaction that created or deleted a child node.
     var childrenChanged: Int64
 
     init(_ reader: inout RecordReader) throws(RecordError) {
         created = try reader.long()
         written = try reader.long()
-        // Two times lie in between.
+        // Skip two timestamps.
         _ = (try reader.long(), try reader.long())
         version = try reader.int()
         let childChanges = Int64(try reader.int())

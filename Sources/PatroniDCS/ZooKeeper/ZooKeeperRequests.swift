@@ -1,21 +1,22 @@
-// ZooKeeper's requests, and its answers.
+// Encodes ZooKeeper requests and decodes their responses.
 
 import PatroniConfiguration
 
 enum ZooKeeperRequest: Sendable {
-    /// `watch`: this connection is told of the next change, once.
+    /// If `watch` is true, this connection is notified once, of the next change.
     case state(String, watch: Bool = false)
     case value(String, watch: Bool = false)
     case children(String, watch: Bool = false)
-    /// All of them or none.
+    /// A transaction that applies all changes or none.
     case change([ZooKeeperChange])
-    /// Ends the session, and deletes all nodes that hang on it.
+    /// Ends the session and deletes its ephemeral nodes.
     case leave
 }
 
 enum ZooKeeperChange: Sendable, Hashable {
     case create(String, String, isEphemeral: Bool)
-    /// The server appends ten digits to the name: the number of nodes created in the folder before.
+    /// Creates a sequential node. The server appends ten digits to the name: the number of nodes previously created in
+    /// the directory.
     case createNumbered(String)
     case set(String, String, version: Int32)
     case delete(String, version: Int32)
@@ -40,9 +41,9 @@ enum ZooKeeperError: Int32, Sendable {
 struct ZooKeeperAnswer: Sendable {
     /// The last transaction that the server has seen.
     var revision: Int64
-    /// Zero: none.
+    /// The error code, or zero on success.
     var error: Int32
-    /// The state of the requested node; nil: there is none.
+    /// The state of the requested node, or nil if it does not exist.
     var state: NodeState?
     var value = ""
     var children: [String] = []
@@ -103,8 +104,8 @@ extension ZooKeeperRequest {
         return answer
     }
 
-    /// A transaction's answer has a result for each change. When one change has failed, all results are errors, and the
-    /// others' only say that they were not carried out.
+    /// Returns the error of a transaction. The response has one result per change. If one change failed, all results
+    /// are errors, and those of the other changes only indicate that they were not applied.
     private static func error(in body: inout RecordReader) throws(RecordError) -> Int32 {
         while true {
             let (kind, isLast) = (try body.int(), try body.flag())

@@ -1,13 +1,13 @@
-// Writing: reads the nodes concerned, then sends one transaction that succeeds only if they are unchanged.
+// Writes keys by reading the affected nodes and then sending one transaction that succeeds only if they are unchanged.
 
 import PatroniClusterModel
 import PatroniDCSCore
 import PatroniSupport
 
-/// Nodes as they were at one look.
+/// The nodes returned by one read.
 private struct NodesSeen: Sendable {
     var revision: Int64
-    /// By path; nodes that don't exist are left out.
+    /// The nodes by path. Nodes that do not exist are omitted.
     var nodes: [String: ZooKeeperAnswer]
 }
 
@@ -31,18 +31,19 @@ extension ZooKeeperServer {
             guard let result = answer.value?.first else { return .sessionLost }
             wasRepeated = wasRepeated || answer.wasRepeated
             if result.error == 0 { return .done(revision: result.revision, hasChanged: true) }
-            // Another client was faster: the next look decides what to do now.
+            // Another client wrote first, so read the nodes again and retry.
         }
     }
 
     private func path(_ key: String) -> String { key.isEmpty ? folder : "\(folder)/\(key)" }
 
-    // MARK: looking
+    // MARK: Reading
 
     private func look(at write: KeyWrite, _ isUrgent: Bool, _ deadline: Moment) async throws(StoreFailure) -> NodesSeen
     {
         let keys = Set(write.operations.compactMap(\.key) + [write.key]).map(path)
-        // The folder is read before the key: a key created in between must count as a change (see `proof`).
+        // The directory is read before the key, so that a key created in between counts as a change (see
+        // `preconditions`).
         let folders = Set([folder] + keys.flatMap(foldersAbove)).sorted()
         let paths = folders + keys
         let answers = try await ask(
@@ -67,19 +68,19 @@ extension ZooKeeperServer {
         Dictionary(zip(paths, answers).filter { $1.state != nil }, uniquingKeysWith: { $1 })
     }
 
-    /// The folders between the cluster's own and `path`, such as `/service/demo/members`. We may have no rights above the
-    /// cluster's folder.
+    /// Returns the directories between the cluster directory and `path`, such as `/service/demo/members`. The client
+    /// might have no permissions above the cluster directory.
     private func foldersAbove(_ path: String) -> [String] {
         path.indices.dropFirst(folder.count + 1).filter { path[$0] == "/" }.map { String(path[..<$0]) }
     }
 
-    /// Makes the cluster's folder. One above it is made only if it is missing.
+    /// Creates the cluster directory. A parent directory is created only if it is missing.
     private func makeFolder(_ isUrgent: Bool, _ deadline: Moment) async throws(StoreFailure) {
         var missing = [folder]
         while let path = missing.last {
             let change = ZooKeeperRequest.change([.create(path, "", isEphemeral: false)])
             let answer = try await ask([change], isUrgent: isUrgent, by: deadline)[0]
-            // The folder was made, or exists already.
+            // The directory was created or already exists.
             guard answer.error == ZooKeeperError.noNode.rawValue else {
                 missing.removeLast()
                 continue
@@ -91,11 +92,11 @@ extension ZooKeeperServer {
         }
     }
 
-    // MARK: changing
+    // MARK: Transactions
 
     private func changes(_ write: KeyWrite, _ seen: NodesSeen) -> [ZooKeeperChange] {
         if write.operations == [.deleteAll] {
-            // ZooKeeper deletes a node only after those below it.
+            // ZooKeeper deletes a node only after its children.
             return seen.nodes.keys.sorted(by: >).map { .delete($0, version: ZooKeeperChange.anyVersion) }
         }
         let isConditional = write.condition != .always
@@ -128,12 +129,13 @@ extension ZooKeeperServer {
         return changes
     }
 
-    /// Makes the transaction fail if the condition's key is not the one that was seen.
+    /// Returns operations that make the transaction fail if the conditional key is not the node that was read.
     ///
-    /// The version alone doesn't tell: every node begins with the same one. The leader key may end with its session between
-    /// look and transaction, and another member may create it anew; to replace that key would make two primaries. But then
-    /// one more node was created in the folder, and the server numbers nodes by that count: the transaction deletes a node by
-    /// the expected number, and fails when the number is another.
+    /// The version alone is not sufficient, because every node starts with the same version. Between the read and the
+    /// transaction, the leader key might expire with its session and another member might re-create it. Replacing that
+    /// key would cause split-brain. In that case one more node has been created in the directory, and the server
+    /// numbers sequential nodes by that count. The transaction therefore creates a sequential node and deletes it by
+    /// the expected number, which fails if the number differs.
     private func proof(_ write: KeyWrite, _ seen: NodesSeen) -> [ZooKeeperChange] {
         guard let state = seen.nodes[path(write.key)]?.state else { return [] }
         let check = ZooKeeperChange.check(path(write.key), version: state.version)
@@ -146,8 +148,8 @@ extension ZooKeeperServer {
     }
 }
 
-/// Patroni watches which members there are, not what they publish. So a member whose value has changed in a way that its
-/// leader must know of creates its key anew (DCS-135).
+/// Patroni watches the list of members but not their values. A member therefore re-creates its key when the value
+/// changes in a way that the leader must notice (DCS-135).
 enum MemberNews {
     private static let names = ["state", "tags", "version", "checkpoint_after_promote"]
 
@@ -160,7 +162,7 @@ enum MemberNews {
 }
 
 extension KeyWrite {
-    /// The session that a written key is to hang on.
+    /// The session to which a written key is to be attached.
     fileprivate var session: String? {
         for case .put(_, _, let session?) in operations { return session }
         return nil

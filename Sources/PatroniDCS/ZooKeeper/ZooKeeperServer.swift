@@ -1,4 +1,4 @@
-// ZooKeeper as a KeyServer: the nodes that Patroni has there (DCS-129 to DCS-142).
+// Implements `KeyServer` with ZooKeeper, using the same nodes as Patroni (DCS-129 to DCS-142).
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -15,10 +15,10 @@ final class ZooKeeperServer: KeyServer {
     let term = 0
     let gateway: ZooKeeperGateway
     private let time: any TimeSource
-    /// The cluster's own node, without a slash behind it.
+    /// The path of the cluster's node, without a trailing slash.
     let folder: String
 
-    /// Nodes that have other nodes below them instead of a value.
+    /// The nodes that have children instead of a value.
     private static let folders = [ClusterKey.members, ClusterKey.leaderOptime].map { String($0.prefix { $0 != "/" }) }
 
     init(_ gateway: ZooKeeperGateway, root: String, path: ClusterPath, time: any TimeSource) {
@@ -39,11 +39,12 @@ final class ZooKeeperServer: KeyServer {
         try await gateway.renewSession(id, isUrgent: isUrgent, by: deadline)
     }
 
-    // MARK: reading
+    // MARK: Reading
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
-        // A check that changes nothing is a transaction too, even if the node doesn't exist: the majority has agreed to it,
-        // and the answering server has caught up with it. It names our own folder, as others may be closed to us.
+        // A check that changes nothing is still a transaction, even if the node does not exist. A quorum has therefore
+        // agreed to it, and the responding server has caught up with it. It uses the cluster directory, because access
+        // to other nodes might be denied.
         let first: ZooKeeperRequest =
             isNewest ? .change([.check(folder, version: ZooKeeperChange.anyVersion)]) : .state(folder)
         return try await read(first, watch: false) { requests throws(StoreFailure) in
@@ -59,8 +60,8 @@ final class ZooKeeperServer: KeyServer {
         return answers
     }
 
-    /// ZooKeeper reads one node at a time. If none has changed since the first answer, the answers together show the keys at
-    /// that moment; otherwise they are read again.
+    /// Reads a consistent snapshot. ZooKeeper reads one node at a time, so the read is repeated if any node has changed
+    /// since the first response.
     private func read(
         _ first: ZooKeeperRequest, watch: Bool,
         _ ask: ([ZooKeeperRequest]) async throws(StoreFailure) -> [ZooKeeperAnswer]
@@ -70,7 +71,7 @@ final class ZooKeeperServer: KeyServer {
             var lists = ownLists
             var answers = try await ask([first] + lists.map { .children(folder + $0, watch: watch) })
             let revision = answers[0].revision
-            // When all groups of a Citus cluster are read: each is a folder with the same keys.
+            // If all groups of a Citus cluster are read, each group is a directory with the same keys.
             let groups = answers[1].children.filter { CitusGroup.number($0) != nil }
             if !groups.isEmpty {
                 let more = groups.flatMap { group in ownLists.map { "/\(group)\($0)" } }
@@ -95,15 +96,16 @@ final class ZooKeeperServer: KeyServer {
         }
     }
 
-    // MARK: news
+    // MARK: Watching
 
-    /// Uses a connection of its own: the one that holds the session is replaced with each renewal.
+    /// Uses a separate connection, because the one that holds the session is replaced at each renewal.
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
     ) async throws(StoreFailure) {
         let connection = try await gateway.another(attempt: attempt, by: deadline)
         let patience = connection.session.validity / 3
-        // A machine that is gone doesn't end its connections, and a session without requests expires.
+        // Send periodic requests, because a host that is down does not close its connections, and an idle session
+        // expires.
         let asking = Task { [time, folder] in
             while !Task.isCancelled, !connection.hasEnded {
                 await time.sleep(until: time.now + patience)
@@ -124,14 +126,14 @@ final class ZooKeeperServer: KeyServer {
         }
         let first = try await look()
         guard take(.created), take(.state(first)) else { return }
-        // One event may stand for many: the next look shows what has changed.
+        // One event can represent many changes, so all keys are read again.
         for await _ in connection.events {
             guard take(.state(try await look())) else { return }
         }
         throw StoreFailure(.unreachable, "zookeeper: the watch's connection has ended")
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     func use(_ timings: StoreTimings) async {}
     func close() async { await gateway.close() }

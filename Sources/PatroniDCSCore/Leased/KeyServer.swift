@@ -1,40 +1,42 @@
-// The interface to the servers of a store with sessions, revisions and transactions. LeasedKeys decides when to ask what.
+// The interface to a DCS with sessions, revisions and transactions. `LeasedKeys` decides which request to send and
+// when.
 
 import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// The servers of one store, such as etcd's. Keys are named relative to the cluster's path.
+/// The servers of one DCS, such as an etcd cluster. Keys are relative to the cluster path.
 ///
-/// Every call ends by its deadline. `isUrgent` is false where waiting does no harm: after an outage such calls come back less
-/// often.
+/// Every call returns by its deadline. `isUrgent` is false if a delay is harmless. Such calls are retried less often
+/// after an outage.
 package protocol KeyServer: Sendable {
     var kind: String { get }
     var abilities: StoreAbilities { get }
-    /// Grows when another server is used from now on.
+    /// Increases whenever the client switches to another server.
     var generation: Int { get async }
-    /// Grows when the servers turn out to have another leader than before, or to be other servers. What a single server has
-    /// said before is no proof any more.
+    /// Increases when the DCS servers elect a new leader or are replaced by another cluster. Earlier responses from a
+    /// single server are then no longer evidence that the cache is current.
     var term: Int { get async }
-    /// A renewal's answer has the store's revision, and ``glance(after:isUrgent:by:)`` costs little: so copies of the keys
-    /// are confirmed without reading them.
+    /// Whether the cache can be validated without reading all keys. This requires that a renewal response includes the
+    /// DCS revision and that ``checkForChanges(after:isUrgent:by:)`` is cheap.
     var provesCopies: Bool { get }
 
     func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant
-    /// Nil: the session has ended. The server may answer without the others: one whose disk hangs goes on renewing sessions
-    /// that the others have let expire.
+    /// Renews the session, or returns nil if it has expired. A server might respond without a quorum: if its disk
+    /// hangs, it keeps renewing sessions that the other servers have expired.
     func renewSession(
         _ id: String, isUrgent: Bool, by deadline: Moment
     ) async throws(StoreFailure) -> SessionGrant?
 
-    /// All keys of the cluster. `isNewest`: no acknowledged write may be missing, so the majority is asked.
+    /// Reads all keys of the cluster. If `isNewest` is true, this is a quorum read, which includes every acknowledged
+    /// write.
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading
-    /// Asks the majority only whether there is anything new.
+    /// Performs a quorum read that reports only whether any key changed after `revision`.
     func glance(after revision: Int64, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyGlance
     func write(_ write: KeyWrite, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyWritten
 
-    /// Hands over all changes from `revision` on, until `take` returns false, the stream breaks or the task is cancelled.
-    /// `attempt` chooses the server; the stream must be open by `deadline`.
+    /// Passes all changes since `revision` to `handle` until it returns false, the stream fails or the task is
+    /// cancelled. `attempt` selects the server. The stream must be open by `deadline`.
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
     ) async throws(StoreFailure)
@@ -44,7 +46,7 @@ package protocol KeyServer: Sendable {
 }
 
 extension KeyServer {
-    /// For stores that can only be asked for all keys.
+    /// The default implementation, for a DCS that can only return all keys.
     package func glance(
         after revision: Int64, isUrgent: Bool, by deadline: Moment
     ) async throws(StoreFailure) -> KeyGlance {
@@ -55,18 +57,19 @@ extension KeyServer {
     }
 }
 
-/// A session, made or renewed. The store keeps it for `validity`, which need not be what was asked for; `revision` is the
-/// store's when it answered.
+/// A newly created or renewed session. The DCS keeps it for `validity`, which can differ from the requested TTL.
+/// `revision` is the DCS revision at the time of the response.
 package typealias SessionGrant = (id: String, validity: Duration, revision: Int64?)
 
 package typealias KeyReading = (keys: [String: StoredKey], revision: Int64)
 
-/// `hasNews`: a key was written after the given revision. `count`: how many keys there are.
+/// The result of a check for changes. `hasNews` is true if a key was written after the given revision. `count` is the
+/// total number of keys.
 package typealias KeyGlance = (hasNews: Bool, count: Int, revision: Int64)
 
-/// Operations that happen all or not at all, on a condition that one key has to meet.
+/// Operations that are applied atomically if one key meets a condition.
 package struct KeyWrite: Sendable, Hashable {
-    /// The key that has to meet the condition; a refusal shows it.
+    /// The key that must meet the condition. A rejection includes its current state.
     package var key: String
     package var condition: WriteCondition
     package var operations: [Operation]
@@ -76,7 +79,7 @@ package struct KeyWrite: Sendable, Hashable {
         case delete(String)
         case deleteAll
 
-        /// Nil: all keys.
+        /// The affected key, or nil if the operation affects all keys.
         package var key: String? {
             switch self {
             case .put(let key, _, _), .delete(let key): key
@@ -93,11 +96,12 @@ package struct KeyWrite: Sendable, Hashable {
 }
 
 package enum KeyWritten: Sendable {
-    /// `hasChanged` is false when there was nothing to delete: then no event follows.
+    /// `hasChanged` is false if there was nothing to delete. No watch event follows in that case.
     case done(revision: Int64, hasChanged: Bool)
-    /// The key as it was found. `wasRepeated`: an earlier attempt of the same write may have been carried out.
+    /// The condition failed. The first value is the current state of the key. If `wasRepeated` is true, an earlier
+    /// attempt of the same write might have been applied.
     case refused(FoundKey?, wasRepeated: Bool)
-    /// The session that a key was to hang on has ended.
+    /// The session to which a key was to be attached has expired.
     case sessionLost
 }
 
@@ -112,15 +116,15 @@ package struct FoundKey: Sendable, Hashable {
     }
 }
 
-/// A message of a watch.
+/// A message from a watch stream.
 package enum KeyMessage: Sendable {
     case created
     case events([KeyEvent])
-    /// All keys as they are now, from stores that don't report single changes.
+    /// The current state of all keys, from a DCS that does not report individual changes.
     case state(KeyReading)
-    /// Nothing changed up to now.
+    /// No key has changed so far.
     case progress
-    /// `isCompacted`: the server's history does not reach back to the requested revision.
+    /// The watch ended. `isCompacted` is true if the server's history no longer includes the requested revision.
     case ended(reason: String, isCompacted: Bool)
 }
 

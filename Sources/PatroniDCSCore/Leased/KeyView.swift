@@ -1,24 +1,27 @@
-// The local copy of a cluster's keys, kept up to date by a watch (DCS-103). Pure: it also says when the copy may be used.
+// The local cache of a cluster's keys, updated by a watch (DCS-103). It performs no I/O, and it determines when cached
+// keys can be used.
 
 import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// Keys at one revision. Events are applied in the order of revisions; those that a direct read has shown are skipped.
+/// The keys at one revision. Events are applied in revision order, and events already covered by a direct read are
+/// skipped.
 package struct KeyView: Sendable {
     package private(set) var keys: [String: StoredKey] = [:]
-    /// All changes up to this revision are in ``keys``; nil before the first read.
+    /// ``keys`` includes all changes up to this revision. It is nil before the first read.
     package private(set) var revision: Int64?
-    /// The latest revision that our own writes and reads have shown: an older copy is not used.
+    /// The highest revision seen in this client's own writes and reads. A cache older than this is not used.
     package private(set) var minimum: Int64 = 0
-    /// The copy was complete at this moment; nil when no watch runs, or when nothing was read since it began. Events don't
-    /// move it: a machine that stood still finds old ones waiting.
+    /// The last time at which the cache was known to be complete. It is nil if no watch is running or if nothing has
+    /// been read since the watch started. Events do not advance it, because a host that was frozen receives old events
+    /// when it resumes.
     package private(set) var confirmedAt: Moment?
 
     package init() {}
 
-    /// Is the copy as good as a read? It is when the stream lives, a server has confirmed the copy a short while ago, and no
-    /// known write is missing.
+    /// Returns whether the cache can replace a read: the stream is open, a server confirmed the cache within `age`, and
+    /// no known write is missing.
     package func isFresh(_ now: Moment, within age: Duration) -> Bool {
         guard let confirmedAt, let revision else { return false }
         return now - confirmedAt <= age && revision >= minimum
@@ -26,11 +29,12 @@ package struct KeyView: Sendable {
 
     package var lacksOwnWrites: Bool { (revision ?? 0) < minimum }
 
-    /// A write of ours happened at `revision`.
+    /// Records that this client wrote a key at `revision`.
     package mutating func expect(_ revision: Int64) { minimum = max(minimum, revision) }
 
-    /// Takes over what a read showed, with the news in it. `isNewest`: the majority answered, which counts even if the copy
-    /// had a higher revision (the cluster was rebuilt).
+    /// Replaces the keys with the result of a read and returns the changes. If `isNewest` is true, the result comes
+    /// from a quorum and is accepted even if the cache has a higher revision, which means that the DCS cluster was
+    /// rebuilt.
     package mutating func replace(_ read: [String: StoredKey], at revision: Int64, isNewest: Bool) -> [StoreChange] {
         if let own = self.revision, revision < own, !isNewest { return [] }
         let news = self.revision == nil ? [] : StoreChange.between(keys, read)
@@ -40,22 +44,23 @@ package struct KeyView: Sendable {
         return news
     }
 
-    /// A server that was asked at `moment` had nothing that is missing in the copy.
+    /// Records that a server queried at `moment` had no changes that are missing from the cache.
     package mutating func confirm(_ moment: Moment) { confirmedAt = max(confirmedAt ?? moment, moment) }
 
-    /// None of our keys has changed up to `revision`: everything since was about other keys.
+    /// Records that no key of this cluster changed up to `revision`. The revisions in between affected other keys.
     package mutating func advance(to revision: Int64) {
         guard let own = self.revision else { return }
         self.revision = max(own, revision)
     }
 
-    /// A stream continues exactly where the last one broke off: nothing is missing, but nothing is confirmed yet.
+    /// Records that a new stream continues exactly where the previous one stopped. No event is missing, but the cache
+    /// is not yet confirmed.
     package mutating func resume() { if revision != nil { confirmedAt = confirmedAt ?? Moment(nanoseconds: 0) } }
 
-    /// The stream ended, or may have.
+    /// Marks the cache as unconfirmed because the stream has ended or might have ended.
     package mutating func doubt() { confirmedAt = nil }
 
-    /// Forgets everything: the servers no longer have the history that the stream needs.
+    /// Invalidates the cache because the servers no longer have the history that the stream requires.
     package mutating func forget() {
         revision = nil
         confirmedAt = nil

@@ -1,52 +1,53 @@
-// Is the watched copy still right? The answer to the session's renewal, which is sent anyway, has the revision of the server
-// that gave it. Where it matters, the majority is asked.
+// Validates the key cache. The response to each session renewal includes the revision of the responding server, so most
+// checks need no extra request. A quorum read is used where correctness depends on it.
 
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// A server's revision, from the answer to a request that was sent at `moment`.
+/// A server's revision, from the response to a request that was sent at `moment`.
 struct Sighting: Sendable, Hashable {
     var revision: Int64
     var moment: Moment
-    /// The copy's revision at that moment.
+    /// The revision of the cache at `moment`.
     var known: Int64
 }
 
-/// The majority was asked, and the copy holds its answer.
+/// Records that the cache includes the result of a quorum read.
 struct Proof: Sendable, Hashable {
     var moment: Moment
-    /// The servers' term at that moment.
+    /// The term of the DCS servers at `moment`.
     var term: Int
 }
 
 extension LeasedKeys {
-    /// How long to wait for an event that is due before a server is asked.
+    /// How long to wait for an expected watch event before querying a server.
     private static var hop: Duration { .milliseconds(5) }
 
-    /// This member leads, as far as the copy shows: the leader key hangs on its session.
+    /// Whether this member is the leader according to the cache, that is, the leader key is attached to its session.
     private var leads: Bool { session.id != nil && view.keys[ClusterKey.leader]?.session == session.id }
 
-    /// Another member leads, as far as the copy shows: there is no lease to lose and no leader key to win.
+    /// Whether another member is the leader according to the cache. This member then has no lease to lose and no leader
+    /// lock to acquire, so its requests are not urgent.
     var isPatient: Bool {
         guard let leader = view.keys[ClusterKey.leader] else { return false }
         return leader.session != session.id && leader.version != wonLeader
     }
 
-    /// A member that doesn't lead renews its session before it reads, if that is due: the answer confirms the copy. A leader
-    /// renews right after reading.
+    /// Renews the session of a non-leader before a read if renewal is due, because the response confirms the cache. The
+    /// leader renews immediately after reading.
     func confirmWithSession(by deadline: Moment) async {
         guard view.confirmedAt != nil, session.id != nil, !leads else { return }
-        // Takes at most half of the time: a server may be able to read and not to renew.
+        // Use at most half of the remaining time, because a server might be able to serve reads but not renewals.
         _ = try? await session(by: time.now + (deadline - time.now) / 2)
     }
 
-    /// Compares the copy with the revision that the last renewal showed. Other clusters may write to the same store: then a
-    /// small request shows that none of it concerns this one.
+    /// Compares the cache with the revision from the last renewal. If other clusters write to the same DCS, a small
+    /// request verifies that their writes do not affect this cluster.
     func checkCopy(by deadline: Moment) async throws(StoreFailure) {
         guard let seen = sighting.take(), isStreaming, view.confirmedAt != nil else { return }
-        // The server is behind, or the cluster was rebuilt: a read shows which.
+        // Either the server is lagging or the DCS cluster was rebuilt. The next read determines which.
         if seen.revision < seen.known { return view.doubt() }
         if await isProven() {
             if (view.revision ?? 0) < seen.revision { await time.sleep(until: time.now + Self.hop) }
@@ -55,16 +56,17 @@ extension LeasedKeys {
         _ = try await newestKeys(by: deadline)
     }
 
-    /// The server that confirms the copy may have a hung disk, and then it never reports a change. So members that don't lead
-    /// ask the majority now and then, and when the servers have another leader.
+    /// Returns whether the last quorum confirmation is still valid. A server whose disk hangs confirms the cache but
+    /// never reports a change. Non-leaders therefore perform a quorum read periodically, and whenever the DCS leader
+    /// changes.
     private func isProven() async -> Bool {
         guard let proof, time.now - proof.moment < session.timings.ttl * 10 else { return false }
         return await server.term == proof.term
     }
 
-    /// The keys as the majority has them. Mostly a small request shows that the copy lacks nothing.
+    /// Returns the keys according to a quorum. Usually a small request is enough to show that the cache is complete.
     func newestKeys(by deadline: Moment) async throws(StoreFailure) -> [String: StoredKey] {
-        // The event may still be on its way.
+        // The watch event might still be in transit.
         if let seen = sighting.take(), (view.revision ?? 0) < seen.revision {
             await time.sleep(until: time.now + Self.hop)
         }
@@ -74,11 +76,11 @@ extension LeasedKeys {
         return try await readFromServer(isNewest: true, by: deadline)
     }
 
-    /// Asks the majority only whether there is anything new. If no key was written and their number is the same, none was
-    /// deleted either. Nil: something may have changed.
+    /// Returns the cached keys if a quorum confirms that they are unchanged, or nil if they might have changed. If no
+    /// key was written and the number of keys is the same, no key was deleted either.
     private func unchangedKeys(by deadline: Moment) async throws(StoreFailure) -> [String: StoredKey]? {
         let term = await server.term
-        // After a change of the term the same revisions may hold other keys.
+        // After a change of term, the same revision can contain different keys.
         guard term == proof?.term else { return nil }
         let (keys, base) = (view.keys, view.revision ?? 0)
         let (sent, number) = (time.now, streamNumber)

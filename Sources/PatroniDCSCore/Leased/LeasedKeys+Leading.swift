@@ -1,4 +1,4 @@
-// The session and the leader key that hangs on it (DCS-096 to DCS-099).
+// Manages the session and the leader key that is attached to it (DCS-096 to DCS-099).
 
 import Logging
 import PatroniClusterModel
@@ -9,14 +9,14 @@ import PatroniSupport
 extension LeasedKeys {
     package func session(by deadline: Moment) async throws(StoreFailure) -> String {
         let session = try await keepSession(isForced: false, by: deadline)
-        // A write doesn't need the copy: if this check fails, the next read asks a server.
+        // A write does not depend on the cache. If this check fails, the next read queries a server.
         try? await checkCopy(by: deadline)
         return session
     }
 
-    /// Keeps the session alive when `loop_wait` has passed since the last time, or at once when forced.
+    /// Renews the session if `loop_wait` has elapsed since the last renewal, or immediately if `isForced` is true.
     private func keepSession(isForced: Bool, by deadline: Moment) async throws(StoreFailure) -> String {
-        // One call at a time: two would each make a session of their own.
+        // Calls are serialized, because two concurrent calls would each create a session.
         while isSessionBusy {
             guard time.now < deadline else {
                 throw StoreFailure(.unreachable, "\(kind): no answer about the session in time")
@@ -51,12 +51,13 @@ extension LeasedKeys {
         await leading(name, .race, by: deadline)
     }
 
-    /// Normally renews the session only: a change of the key would wake the other members (DCS-196). A missing key is not
-    /// created anew: another member may have led meanwhile, and only a race checks that.
+    /// Renews the leader lock. Normally only the session is renewed, because a change to the key would wake the other
+    /// members (DCS-196). A missing key is not re-created: another member might have been the leader in the meantime,
+    /// and only a leader race checks for that.
     ///
-    /// A renewed session is not enough. The key may have been deleted or changed by an operator; and the server may have
-    /// answered without the others, with a hung disk and a lease that they have let expire. So after each renewal the
-    /// majority is asked, and the renewal counts only if the servers' leader was the same before and after.
+    /// A successful session renewal is not sufficient. An operator might have deleted or changed the key, or a server
+    /// with a hung disk might have renewed a session that the other servers have expired. Each renewal is therefore
+    /// followed by a quorum read, and it counts only if the DCS leader did not change in between.
     package func renewLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer {
         do throws(StoreFailure) {
             for _ in 0..<Self.attempts {
@@ -78,15 +79,16 @@ extension LeasedKeys {
 
     private static var attempts: Int { 5 }
 
-    /// The key was written under a session that was renewed before. It is held for the granted time only if the servers'
-    /// leader is still that of `term`; otherwise the session is renewed once more.
+    /// Confirms a leader key that was written under a previously renewed session. The lock is valid for the granted
+    /// time only if the DCS is still in `term`. Otherwise the session is renewed again.
     private func won(_ name: String, for validity: Duration, since term: Int, by deadline: Moment) async
         -> LeaderKeyAnswer
     {
         await server.term == term ? .held(for: validity) : await renewLeader(name, by: deadline)
     }
 
-    /// Writes the leader key under our session. A key of ours under an earlier session is taken over.
+    /// Writes the leader key under this client's session. A key that this member wrote under an earlier session is
+    /// moved to the current one.
     private func leading(_ name: String, _ claim: LeaderClaim, by deadline: Moment) async -> LeaderKeyAnswer {
         let key = ClusterKey.leader
         var losses = 0
@@ -110,7 +112,7 @@ extension LeasedKeys {
                     takesOver = true
                 case .refused(nil, _):
                     if claim == .renewal { return .lostTo(nil) }
-                    // The key went away while we tried to take it over: now any member may take it.
+                    // The key disappeared during the attempt to move it to this session, so any member can acquire it.
                     takesOver = false
                 case .sessionLost: self.session.lost()
                 }
@@ -137,7 +139,8 @@ extension LeasedKeys {
         }
     }
 
-    /// Writes the leader key over any holder's, and `value` into `key`, if that meets the condition.
+    /// Overwrites the leader key regardless of its holder and writes `value` to `key`, provided that `key` meets the
+    /// condition.
     private func takeLeaderKey(
         _ name: String, ifKey key: String, is condition: WriteCondition, writing value: String, by deadline: Moment
     ) async -> LeaderKeyAnswer {
@@ -152,7 +155,7 @@ extension LeasedKeys {
                 case .done(let revision, _):
                     wonLeader = KeyVersion(revision)
                     return await won(name, for: validity, since: term, by: deadline)
-                // Only this member writes this value: an earlier attempt, whose answer was lost, has written it.
+                // Only this member writes this value, so an earlier attempt succeeded and its response was lost.
                 case .refused(let found?, wasRepeated: true) where found.stored.value == value:
                     return await renewLeader(name, by: deadline)
                 case .refused: return .lostTo(nil)
@@ -165,14 +168,15 @@ extension LeasedKeys {
         return .unknown(StoreFailure(.unavailable, "\(kind): the new session is lost already"))
     }
 
-    /// Deletes the key only in the version that it has now. The request may arrive after its caller has given up: by then
-    /// this member may have won the key again, and the deletion would free it under a primary.
+    /// Deletes the leader key only at its current version. The request might arrive after the caller has timed out. By
+    /// then this member might hold the lock again, and an unconditional delete would release the lock of a running
+    /// primary.
     package func releaseLeader(
         _ name: String, writing keys: [(key: String, value: String)], by deadline: Moment
     ) async -> WriteOutcome {
         let operations =
             keys.map { KeyWrite.Operation.put($0.key, $0.value, session: nil) } + [.delete(ClusterKey.leader)]
-        // No key has this version, so the refusal shows the version of ours.
+        // No key has version -1, so the write is rejected and the rejection includes the actual version.
         var version = wonLeader ?? KeyVersion(-1)
         do throws(StoreFailure) {
             for _ in 0..<4 {

@@ -1,4 +1,4 @@
-// Reading: from the watched copy when it is known to be right, from a server otherwise (DCS-102).
+// Reads keys from the cache if it is known to be current, and from a server otherwise (DCS-102).
 
 import Logging
 import PatroniClusterModel
@@ -7,7 +7,7 @@ import PatroniPorts
 import PatroniSupport
 
 extension LeasedKeys {
-    /// How long after its write an event may arrive.
+    /// The longest expected delay between a write and its watch event.
     private static var eventDelay: Duration { .milliseconds(100) }
 
     package func readAll(isNewest: Bool, by deadline: Moment) async throws(StoreFailure) -> [String: StoredKey] {
@@ -19,12 +19,12 @@ extension LeasedKeys {
             await time.sleep(until: time.now + .milliseconds(2))
         }
         await confirmWithSession(by: deadline)
-        // A leader's renewal comes right after this read, and confirms the copy or shows that it is outdated.
+        // The leader renews immediately after this read, which either confirms the cache or shows that it is stale.
         if view.isFresh(time.now, within: session.interval + .seconds(2)) { return view.keys }
         return try await readFromServer(by: deadline)
     }
 
-    /// Reads, and brings the copy up to date with what was read.
+    /// Reads all keys from a server and updates the cache with the result.
     @discardableResult
     func readFromServer(
         isNewest: Bool = false, by deadline: Moment
@@ -35,24 +35,24 @@ extension LeasedKeys {
         var term = await server.term
         var read = try await read(isNewest: isNewest, by: deadline)
         if read.revision < max(least, known), !isNewest {
-            // This server is behind what we have seen, or has another history; the majority decides.
+            // This server is behind a revision already seen, or has a different history. A quorum read resolves this.
             (sent, isNewest) = (time.now, true)
             term = await server.term
             read = try await self.read(isNewest: true, by: deadline)
         }
         if isNewest { proof = Proof(moment: sent, term: term) }
         let isOvertaken = (view.revision ?? 0) > read.revision
-        // The majority's answer is older than what was known before only if the cluster was rebuilt.
+        // A quorum read returns an older revision than one already seen only if the DCS cluster was rebuilt.
         let isMadeAnew = isNewest && read.revision < max(least, known)
         if isMadeAnew { restartWatch() }
-        // Compares all keys, not the news: changes of some keys are no news.
+        // Compare the keys themselves, because changes to some keys produce no change notification.
         let isMissingSome = wasConfirmed && !isOvertaken && view.keys != read.keys
         for change in view.replace(read.keys, at: read.revision, isNewest: isMadeAnew) { news.yield(change) }
         if isStreaming, streamNumber == generation {
             view.confirm(sent)
             if isMissingSome { examineWatch() }
         }
-        // Events arrived while the answer was on its way.
+        // If events arrived while the response was in transit, the cache is newer than the response.
         return isOvertaken && !isMadeAnew ? view.keys : read.keys
     }
 
@@ -62,7 +62,8 @@ extension LeasedKeys {
         return reading
     }
 
-    /// The stream must report what a read has shown. When it doesn't, it is dead without having ended.
+    /// Restarts the watch unless it soon reports the changes that a read has revealed. Such a stream has failed without
+    /// being closed.
     private func examineWatch() {
         let (number, heard) = (streamNumber, messagesHeard)
         Task {
@@ -73,7 +74,7 @@ extension LeasedKeys {
         }
     }
 
-    // MARK: the stream
+    // MARK: Watch stream
 
     func startWatch() {
         guard watch == nil, !isClosed else { return }
@@ -102,19 +103,19 @@ extension LeasedKeys {
         view.doubt()
     }
 
-    /// Waits are spread, so that members don't come back all at once.
+    /// Waits before reconnecting. The delay has jitter, so that members do not all reconnect at once.
     private func pause(_ failures: Int) async {
         await time.sleep(until: time.now + time.spread(.pause(after: failures, isUrgent: !isPatient)))
     }
 
-    /// Runs one connection. Returns how many connections in a row have failed.
+    /// Runs one watch connection and returns the number of consecutive failures.
     private func runStream(_ number: Int, _ failures: Int) async -> Int {
         let deadline = time.now + max(.seconds(1), session.timings.retryTimeout / 3)
         guard number == streamNumber, !isClosed else { return 0 }
         var heardSomething = false
         do throws(StoreFailure) {
             if view.revision == nil {
-                // After a break in the history only the majority's answer counts.
+                // After a gap in the history, only a quorum read is reliable.
                 _ = try await readFromServer(isNewest: proof != nil, by: deadline)
                 guard number == streamNumber else { return 0 }
             }
@@ -134,7 +135,7 @@ extension LeasedKeys {
         return heardSomething ? 1 : failures + 1
     }
 
-    /// False when the stream can't be used any more.
+    /// Processes a watch message. Returns false if the stream is no longer usable.
     private func take(_ message: KeyMessage) -> Bool {
         switch message {
         case .created:

@@ -1,11 +1,11 @@
-// Writing: one transaction for each write. An outcome that can't be found out is reported as unknown.
+// Writes keys, with one transaction per write. An outcome that cannot be determined is reported as unknown.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension LeasedKeys {
-    /// Sends a write. When it is refused, but an earlier attempt of it may have been carried out, `found` decides by the key
-    /// as it is now.
+    /// Sends a write. If it is rejected but an earlier attempt might have been applied, `found` determines the outcome
+    /// from the current state of the key.
     func writing(
         underSession: Bool = false, by deadline: Moment, _ make: (_ session: String?) -> KeyWrite,
         found judge: (FoundKey?, _ session: String?) -> WriteOutcome = { _, _ in .conflict }
@@ -17,7 +17,7 @@ extension LeasedKeys {
                 switch try await send(make(session), by: deadline) {
                 case .done(let revision, _): return .written(KeyVersion(revision))
                 case .refused(let key, let wasRepeated):
-                    // Only this process writes under its session, so the key may be from an earlier attempt.
+                    // Only this process writes under its session, so the key might be the result of an earlier attempt.
                     return key == nil || wasRepeated || session != nil ? judge(key, session) : .conflict
                 case .sessionLost:
                     self.session.lost()
@@ -38,14 +38,14 @@ extension LeasedKeys {
         await followServer()
         switch written {
         case .done(let revision, let hasChanged): if hasChanged { view.expect(revision) }
-        // Another client was faster, so the copy is outdated (DCS-103).
+        // Another client wrote the key first, so the cache is stale (DCS-103).
         case .refused: view.doubt()
         case .sessionLost: break
         }
         return written
     }
 
-    /// The stream moves along when another server is in use.
+    /// Restarts the watch if the client has switched to another server.
     func followServer() async {
         if watch != nil, await server.generation != watchGeneration { restartWatch() }
     }

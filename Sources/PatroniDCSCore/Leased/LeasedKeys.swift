@@ -1,4 +1,4 @@
-// A store's client: reads from a watched copy, one session for everything that this member holds.
+// A DCS client that reads from a cache updated by a watch and uses one session for all keys that this member holds.
 
 import Logging
 import PatroniClusterModel
@@ -6,34 +6,35 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Keys on servers that keep sessions, revisions and a history. The simulator runs the same client on a model of them.
+/// The key backend for a DCS with sessions, revisions and a change history. The simulator runs the same client against
+/// a model of the servers.
 package actor LeasedKeys: KeyBackend {
     package nonisolated let kind: String
     package nonisolated var abilities: StoreAbilities { server.abilities }
     package nonisolated let changes: AsyncStream<StoreChange>
     nonisolated let time: any TimeSource
     package nonisolated let server: any KeyServer
-    /// For `patronictl`, which reads once and leaves: nothing is watched.
+    /// True for `patronictl`, which reads once and exits, so no watch is started.
     let isControl: Bool
     let logger: Logger
     let news: AsyncStream<StoreChange>.Continuation
     var session: KeySession<String>
     var isSessionBusy = false
-    /// The leader key as this process last won it.
+    /// The version of the leader key when this process last acquired it.
     var wonLeader: KeyVersion?
     var view = KeyView()
-    /// The revision that the last renewal showed, until the copy has been compared with it.
+    /// The revision from the last renewal. It is cleared once the cache has been compared with it.
     var sighting: Sighting?
-    /// When the copy was last compared with the majority's answer.
+    /// The last comparison of the cache with a quorum read.
     var proof: Proof?
     var watch: Task<Void, Never>?
-    /// Numbers the streams: messages of an earlier one are ignored.
+    /// The sequence number of the current stream. Messages from earlier streams are ignored.
     var streamNumber = 0
-    /// The current stream was accepted by a server and has not ended.
+    /// Whether a server has accepted the current stream and the stream has not ended.
     var isStreaming = false
-    /// Counts the messages with events, of all streams.
+    /// The number of messages with events, across all streams.
     var messagesHeard = 0
-    /// The servers' generation when the stream was opened.
+    /// The value of the server's `generation` when the stream was opened.
     var watchGeneration = 0
     var isClosed = false
 
@@ -46,13 +47,13 @@ package actor LeasedKeys: KeyBackend {
         self.isControl = isControl
         self.time = time
         self.logger = logger
-        // A reader that sleeps loses the oldest news; any later one makes it read everything anyway.
+        // A slow consumer loses the oldest changes. That is harmless, because any later change triggers a full read.
         (changes, news) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(256))
     }
 
     deinit { news.finish() }
 
-    // MARK: plain keys
+    // MARK: Ordinary keys
 
     package func put(
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
@@ -60,7 +61,7 @@ package actor LeasedKeys: KeyBackend {
         await writing(underSession: underSession, by: deadline) { session in
             KeyWrite(key, if: condition, [.put(key, value, session: session)])
         } found: { found, session in
-            // An earlier attempt of ours, whose answer was lost, has written it.
+            // If the key matches, an earlier attempt succeeded and its response was lost.
             found?.stored.value == value && found?.stored.session == session
                 ? .written(found?.stored.version) : .conflict
         }
@@ -74,8 +75,8 @@ package actor LeasedKeys: KeyBackend {
         await writing(by: deadline) { _ in KeyWrite("", [.deleteAll]) }
     }
 
-    /// At first the claim hangs on our session, which tells it from other members' claims when an answer was lost. Then it is
-    /// written again without a session, as in Patroni.
+    /// Claims the initialize key. The key is first attached to this client's session, which distinguishes it from other
+    /// members' claims if a response is lost. It is then rewritten without a session, as in Patroni.
     package func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         let key = ClusterKey.initialize
         let claim = await put(key, "", underSession: true, if: .absent, by: deadline)
@@ -88,7 +89,7 @@ package actor LeasedKeys: KeyBackend {
         }
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     package func use(_ timings: StoreTimings) async {
         session.use(timings)

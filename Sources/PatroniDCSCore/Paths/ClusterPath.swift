@@ -1,8 +1,8 @@
-// Where a cluster's keys are, in a store that has paths.
+// The location of a cluster's keys in a DCS with hierarchical paths.
 
 import PatroniClusterModel
 
-/// `/<namespace>/<scope>/`, and below it a Citus group's number (DCS-001).
+/// The prefix `/<namespace>/<scope>/`, followed by the group number in a Citus cluster (DCS-001).
 package struct ClusterPath: Sendable, Hashable {
     package let prefix: String
 
@@ -14,12 +14,12 @@ package struct ClusterPath: Sendable, Hashable {
 
     package func full(_ key: String) -> String { prefix + key }
 
-    /// The key relative to the cluster; nil when it is none of its keys.
+    /// Returns the key relative to the cluster path, or nil if the path does not belong to this cluster.
     package func relative(_ path: String) -> String? {
         path.utf8.starts(with: prefix.utf8)
             ? String(decoding: path.utf8.dropFirst(prefix.utf8.count), as: UTF8.self) : nil
     }
 
-    /// The end of the range of all keys with the prefix: the prefix with its last byte, a slash, plus one.
+    /// The exclusive end of the key range: the prefix with its last byte, a slash, incremented by one.
     package var end: String { String(prefix.dropLast()) + "0" }
 }

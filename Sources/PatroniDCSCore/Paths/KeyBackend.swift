@@ -1,10 +1,10 @@
-// What a store that keeps keys under a path must be able to do; PathStore makes a ConfigurationStore of it.
+// The operations that a path-based DCS must provide. `PathStore` builds a `ConfigurationStore` on top of them.
 
 import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// When a write may happen.
+/// The precondition of a write.
 package enum WriteCondition: Sendable, Hashable {
     case always
     /// Only if the key does not exist.
@@ -13,7 +13,8 @@ package enum WriteCondition: Sendable, Hashable {
     case version(KeyVersion)
     case value(String)
 
-    /// For stores that compare by themselves. `stored` is nil when the key does not exist.
+    /// Evaluates the condition, for backends that compare on the client side. `stored` is nil if the key does not
+    /// exist.
     package func holds(for stored: StoredKey?) -> Bool {
         switch self {
         case .always: true
@@ -24,40 +25,40 @@ package enum WriteCondition: Sendable, Hashable {
     }
 }
 
-/// The primitive operations of one store. Keys are named relative to the cluster's path (``ClusterKey``).
+/// The primitive operations of one DCS. Keys are relative to the cluster path (``ClusterKey``).
 ///
-/// An outcome is `conflict` only when the store said so. After a lost answer a backend finds out what became of the write
-/// while there is time, and reports `unknown` otherwise.
+/// The outcome is `conflict` only if the DCS reported a conflict. If a response is lost, the backend tries to determine
+/// the outcome of the write until the deadline, and reports `unknown` if it cannot.
 package protocol KeyBackend: Sendable {
     var kind: String { get }
     var abilities: StoreAbilities { get }
     var changes: AsyncStream<StoreChange> { get }
 
-    /// All keys at one moment, our own successful writes included. With `isNewest` no acknowledged write is missing;
-    /// otherwise a copy may answer.
+    /// Returns a consistent snapshot of all keys, including this client's successful writes. If `isNewest` is true, it
+    /// includes every acknowledged write. Otherwise it can come from a cache.
     func readAll(isNewest: Bool, by deadline: Moment) async throws(StoreFailure) -> [String: StoredKey]
 
-    /// The name of the living session, which is renewed when that is due, and made anew when it was lost.
+    /// Returns the ID of a valid session. The session is renewed if that is due, and re-created if it was lost.
     func session(by deadline: Moment) async throws(StoreFailure) -> String
 
     func put(
         _ key: String, _ value: String, underSession: Bool, if condition: WriteCondition, by deadline: Moment
     ) async -> WriteOutcome
-    /// Deleting a key that doesn't exist succeeds.
+    /// Deleting a key that does not exist succeeds.
     func delete(_ key: String, by deadline: Moment) async -> WriteOutcome
 
     func acquireLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer
     func renewLeader(_ name: String, by deadline: Moment) async -> LeaderKeyAnswer
-    /// Deletes the leader key if it is `name`'s, and writes `keys` with it, all or nothing.
+    /// Atomically deletes the leader key and writes `keys`, provided that `name` holds the lock.
     func releaseLeader(
         _ name: String, writing keys: [(key: String, value: String)], by deadline: Moment
     ) async -> WriteOutcome
-    /// Writes a key on condition of its version, and with it takes the leader key from any holder.
+    /// Writes `key` if it has the given version, and at the same time takes the leader lock from its current holder.
     func takeOver(
         _ name: String, from holder: String?, writing key: String, _ value: String, ifVersion: KeyVersion,
         by deadline: Moment
     ) async -> LeaderKeyAnswer
-    /// Creates the empty initialize key; of many claims exactly one is answered with `written`.
+    /// Creates the empty initialize key. Exactly one of several concurrent claims returns `written`.
     func claimInitialize(by deadline: Moment) async -> WriteOutcome
     func deleteAll(by deadline: Moment) async -> WriteOutcome
 

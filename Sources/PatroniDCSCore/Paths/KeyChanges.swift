@@ -1,15 +1,16 @@
-// From changed keys to news the agent understands.
+// Converts key changes into the change notifications that the agent handles.
 
 import PatroniClusterModel
 import PatroniPorts
 
 extension StoreChange {
-    /// The news when `key` was `before` and is `after` now; nil when no member acts on it.
+    /// Creates the notification for a change of `key` from `before` to `after`. Fails if no member reacts to the
+    /// change.
     package init?(key: String, before: String?, after: String?) {
         switch key {
         case ClusterKey.leader: self = .leader(after.flatMap { $0.isEmpty ? nil : MemberName($0) })
         case ClusterKey.configuration:
-            // The first configuration is no news (DCS-208).
+            // The initial creation of the configuration is not reported (DCS-208).
             if before == nil { return nil }
             self = .configuration
         case ClusterKey.failover: self = .failover
@@ -23,7 +24,7 @@ extension StoreChange {
         }
     }
 
-    /// The news between two views.
+    /// Returns the changes between two snapshots.
     package static func between(
         _ before: [String: StoredKey], _ after: [String: StoredKey], comparingVersions: Bool = true
     ) -> [StoreChange] {

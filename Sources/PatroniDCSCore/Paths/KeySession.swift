@@ -1,21 +1,21 @@
-// When a session has to be renewed, and when another one is needed: the same for every store that has sessions.
+// Decides when a session must be renewed or replaced. The logic is shared by every DCS that has sessions.
 
 import PatroniPorts
 import PatroniSupport
 
-/// What etcd calls a lease, and Consul and ZooKeeper a session: when it ends, the keys that hang on it are deleted.
+/// An etcd lease, or a Consul or ZooKeeper session. When it expires, the keys attached to it are deleted.
 package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
-    /// Nil before the first one and after a loss.
+    /// The session ID. It is nil before the first session is created and after a session is lost.
     package private(set) var id: ID?
     /// When the last successful renewal was sent.
     package private(set) var renewedAt: Moment?
-    /// How long the store keeps it without a renewal: what it granted, not what was asked for.
+    /// How long the DCS keeps the session without a renewal. This is the granted TTL, not the requested one.
     package private(set) var validity: Duration
     package private(set) var timings: StoreTimings
-    /// Members that don't lead renew at every second turn, in a session that lasts one turn longer: as many renewals may fail
-    /// as elsewhere before their keys are deleted.
+    /// If true, non-leaders renew every second HA cycle and use a session that lasts one cycle longer. They tolerate
+    /// the same number of failed renewals before their keys are deleted.
     private let isSparing: Bool
-    /// The session lasts one turn longer than the ttl.
+    /// Whether the current session lasts one HA cycle longer than `ttl`.
     private var isLong = false
 
     package init(_ timings: StoreTimings, isSparing: Bool = false) {
@@ -27,8 +27,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
     /// The time between two renewals.
     package var interval: Duration { isLong ? timings.loopWait * 2 : timings.loopWait }
 
-    /// The age from which on the session is renewed. Turns are not exactly `loop_wait` apart: a little early is better than
-    /// one turn late.
+    /// The session age at which renewal is due. HA cycles are not exactly `loop_wait` apart, and renewing slightly
+    /// early is better than renewing one cycle late.
     private var renewalAge: Duration { interval * 9 / 10 }
 
     private var longTTL: Duration { isSparing ? timings.ttl + timings.loopWait : timings.ttl }
@@ -39,8 +39,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
         case make(ttl: Duration)
     }
 
-    /// The first step of a call that needs a living session. `isForced`: for the leader key, which lasts for the ttl and no
-    /// longer. `follows`: another member has the leader key.
+    /// Returns the first step of a call that requires a valid session. `isForced` is true for the leader key, which
+    /// must not outlast `ttl`. `follows` is true if another member holds the leader lock.
     package func next(isForced: Bool, follows: Bool = false, at now: Moment) -> Step {
         let wanted = follows && !isForced ? longTTL : timings.ttl
         guard let id else { return .make(ttl: wanted) }
@@ -49,14 +49,15 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
         return wanted > timings.ttl && !isLong ? .make(ttl: wanted) : .renew(id)
     }
 
-    /// `sent`: the moment before the request, because the store's own count can only begin later.
+    /// Records a renewal. `sent` is the time just before the request, because the DCS cannot start its own timer any
+    /// earlier.
     package mutating func renewed(_ id: ID, sent: Moment, validity: Duration) {
         guard self.id == id else { return }
         (renewedAt, self.validity) = (sent, validity)
     }
 
-    /// `ttl`: the one that was asked for. If the settings have changed meanwhile, this session serves one call only, and the
-    /// next call makes another.
+    /// Records a new session. `ttl` is the requested TTL. If the settings have changed in the meantime, the session is
+    /// used for one call only and the next call creates another.
     package mutating func made(_ id: ID, ttl: Duration, sent: Moment, validity: Duration) {
         guard ttl == timings.ttl || ttl == longTTL else { return lost() }
         (self.id, renewedAt, self.validity) = (id, sent, validity)
@@ -65,7 +66,8 @@ package struct KeySession<ID: Sendable & Hashable>: Sendable, Hashable {
 
     package mutating func lost() { (id, renewedAt, isLong) = (nil, nil, false) }
 
-    /// Most stores can't change the ttl of an existing session: keys move to a new one, and the old one expires (DCS-096).
+    /// Applies new timings. Most DCS types cannot change the TTL of an existing session, so the keys move to a new
+    /// session and the old one expires (DCS-096).
     package mutating func use(_ timings: StoreTimings, keepsSession: Bool = false) {
         let isOther = timings.ttl != self.timings.ttl || isLong && timings.loopWait != self.timings.loopWait
         if isOther { if keepsSession { renewedAt = nil } else { lost() } }

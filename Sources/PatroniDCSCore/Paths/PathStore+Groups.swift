@@ -1,10 +1,10 @@
-// The groups of a Citus cluster, each in a folder of its own below the cluster's path.
+// Reads the groups of a Citus cluster. Each group has its own directory below the cluster path.
 
 import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// For a store whose own path has no group.
+/// Requires that the cluster path of this instance does not include a group.
 extension PathStore: GroupStore {
     package func readGroups(by deadline: Moment) async throws(StoreFailure) -> [Int: Cluster] {
         var groups: [Int: [String: StoredKey]] = [:]

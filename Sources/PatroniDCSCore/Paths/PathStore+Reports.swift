@@ -1,4 +1,4 @@
-// The keys that are written all the time: a write that would change nothing is skipped (DCS-035, DCS-042, DCS-052).
+// Writes the frequently updated keys, and skips writes that would change nothing (DCS-035, DCS-042, DCS-052).
 
 import PatroniClusterModel
 import PatroniSupport
@@ -55,7 +55,8 @@ extension PathStore {
         await replace(ClusterKey.upgrade, plan.json.text(), over: last, deadline) { MajorUpgrade(stored: $0) }
     }
 
-    /// Writes only if the stored value is the one that the caller knew: this store may have read newer ones since.
+    /// Writes the key only if its stored value equals `last`. This client might have read a newer value than the caller
+    /// has seen.
     private func replace<Value: Equatable>(
         _ key: String, _ text: String, over last: Value?, _ deadline: Moment, reading: (String) -> Value?
     ) async -> WriteOutcome {

@@ -1,20 +1,21 @@
-// A ConfigurationStore over any backend of keys: Patroni's paths and JSON, without writes that change nothing.
+// Implements `ConfigurationStore` on any key backend, with Patroni's paths and JSON formats. Redundant writes are
+// skipped.
 
 import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// One cluster's keys as one member sees them.
+/// One member's client for the keys of one cluster.
 package actor PathStore: ConfigurationStore {
     package nonisolated let kind: String
     package nonisolated let abilities: StoreAbilities
     package nonisolated let changes: AsyncStream<StoreChange>
     let member: MemberName
     package nonisolated let backend: any KeyBackend
-    /// The last view with our own writes in it: shows which writes would change nothing.
+    /// The keys from the last read, updated with this client's writes. They are used to detect redundant writes.
     var known: [String: StoredKey] = [:]
     private var reader = ClusterReader()
-    /// This member's key as it was last written, kept for a cheap comparison.
+    /// The last value written to this member's key, kept for a cheap comparison.
     var published: (value: JSONObject, text: String)?
 
     package init(_ backend: any KeyBackend, member: MemberName) {
@@ -35,10 +36,10 @@ package actor PathStore: ConfigurationStore {
         return cluster
     }
 
-    /// The last view as a cluster, our own writes included.
+    /// The cluster state from the last read, including this client's writes.
     var cluster: Cluster { reader.read(known) }
 
-    // MARK: the leader key
+    // MARK: Leader key
 
     package func acquireLeader(by deadline: Moment) async -> LeaderKeyAnswer {
         await backend.acquireLeader(member.text, by: deadline)
@@ -80,12 +81,12 @@ package actor PathStore: ConfigurationStore {
     ) async -> LeaderKeyAnswer {
         let answer = await backend.takeOver(
             member.text, from: holder?.text, writing: key, value.text(), ifVersion: version, by: deadline)
-        // The next read shows which versions they have now.
+        // The new versions of both keys are unknown until the next read.
         (known[key], known[ClusterKey.leader]) = (nil, nil)
         return answer
     }
 
-    // MARK: compare-and-swap
+    // MARK: Compare-and-swap
 
     package func writeFailover(
         _ request: FailoverRequest?, ifVersion version: KeyVersion?, by deadline: Moment
@@ -128,7 +129,7 @@ package actor PathStore: ConfigurationStore {
         return .conflict
     }
 
-    // MARK: the initialize key
+    // MARK: Initialize key
 
     package func claimInitialize(by deadline: Moment) async -> WriteOutcome {
         await backend.claimInitialize(by: deadline)
@@ -148,13 +149,13 @@ package actor PathStore: ConfigurationStore {
         return outcome
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     package func use(_ timings: StoreTimings) async { await backend.use(timings) }
 
     package func close() async { await backend.close() }
 
-    // MARK: helpers
+    // MARK: Helpers
 
     package func put(
         _ key: String, _ value: String, if condition: WriteCondition?, _ deadline: Moment
@@ -170,7 +171,8 @@ package actor PathStore: ConfigurationStore {
         return outcome
     }
 
-    /// A write with an unknown outcome is forgotten, so that no later write is skipped because of it.
+    /// Updates the cached key after a write. If the outcome is unknown, the key is removed from the cache so that no
+    /// later write is wrongly skipped.
     func fold(_ key: String, _ value: String, _ outcome: WriteOutcome, session: String? = nil) {
         switch outcome {
         case .written(let version):

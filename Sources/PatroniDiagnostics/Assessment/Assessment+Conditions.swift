@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 extension Assessment {
-    /// The directory of this member whose volume is full.
+    /// Returns the member's data or WAL directory if its volume is full.
     func fullVolume(of name: MemberName) -> String? { facts.answers[name]?.why?["full_volume"]?.string }
 
     /// The member's `recovery_min_apply_delay`; nil if replay is not delayed.
@@ -25,7 +25,7 @@ extension Assessment {
         }
     }
 
-    /// A failed base backup is retried forever, so the member's state alone suggests progress.
+    /// Reports a failed base backup. The agent retries it forever, so the member's state alone would suggest progress.
     func cloneTrouble(of name: MemberName) -> Trouble? {
         guard let reason = facts.answers[name]?.why?["clone_failure"]?.string else { return nil }
         let todo =

@@ -1,23 +1,24 @@
-// What the facts mean for each member: whether it leads, whether it could take over, and what is wrong with it. `patronictl top`,
-// `why` and `ready`, the dashboard and the notifications all judge by this.
+// Evaluates the health of each member: whether it is the leader, whether it could be promoted, and what is wrong with
+// it. `patronictl top`, `why` and `ready`, the dashboard and the notifications all use this evaluation.
 
 import PatroniClusterModel
 import PatroniSupport
 
 package struct Assessment: Sendable {
-    /// One member as it is shown.
+    /// The health of one member, for display.
     package struct Member: Sendable {
         package var name: MemberName
         package var row: ClusterPage.Row?
         package var leads = false
-        /// The member's agent does not answer. PostgreSQL may run all the same.
+        /// The member's agent is not responding. Its PostgreSQL might still be running.
         package var isSilent = false
         package var trouble: Trouble?
         /// The member would take over if the leader failed.
         package var isCandidate = false
-        /// What it has yet to replay or to receive, whichever is more.
+        /// The larger of the replay lag and the receive lag.
         package var lag: ByteCount?
-        /// The leader's agent is silent, or its PostgreSQL doesn't run. The headline says the rest, so it is no ``trouble``.
+        /// The member is the leader, and its agent is unreachable or its PostgreSQL is not running. The headline
+        /// reports the details, so ``problem`` is not set.
         var isFailingLeader = false
 
         package var level: Headline.Level {
@@ -27,18 +28,19 @@ package struct Assessment: Sendable {
     }
 
     package struct Trouble: Sendable, Hashable {
-        /// In a few words, beside the member's name.
+        /// A label of a few words, shown next to the member's name.
         package var brief: String
-        /// As a sentence, and what to do about it.
+        /// The problem as a full sentence.
         package var says: String
         package var todo: String
         package var isGrave = false
     }
 
     package let facts: ClusterFacts
-    /// The leader first, then by name.
+    /// All members: the leader first, then the others sorted by name.
     package private(set) var members: [Member] = []
-    /// `top` names the key that carries out an advice, such as " (p)"; where there are no keys, the command stands there.
+    /// If true, advice names the key in `patronictl top` that performs it, such as " (p)". Otherwise it names the
+    /// command.
     let namesKeys: Bool
 
     package var settings: ClusterSettings { facts.settings }
@@ -87,8 +89,9 @@ package struct Assessment: Sendable {
         return Member(name: name, trouble: trouble)
     }
 
-    /// Members that went away before the observer began: the leader keeps their slots for a while (`member_slots_ttl`). A
-    /// slot's name may be a folded one, so the member's own name is looked up where the store still has it.
+    /// The members that disappeared before the observer started. They are recognized by their slots, which the leader
+    /// retains for `member_slots_ttl`. Slot names are normalized, so the original member name is looked up in the DCS
+    /// if it is still there.
     private var missing: [MemberName] {
         let known = Set(members.map(\.name.slotName))
         let cluster = facts.cluster
@@ -100,7 +103,8 @@ package struct Assessment: Sendable {
         }
     }
 
-    /// While the store is away its leader key counts for nothing: the member that takes writes leads.
+    /// Returns the leader. While the DCS is unreachable, the last known leader lock is unreliable, so the member that
+    /// accepts writes is treated as the leader.
     static func leader(in facts: ClusterFacts) -> MemberName? {
         let named = facts.cluster.leaderName
         guard facts.storeTrouble != nil else { return named }
@@ -114,7 +118,7 @@ package struct Assessment: Sendable {
         member.isSilent = answer?.silence != nil
         member.leads = row.name == leader?.name
         if member.leads {
-            // The state of a standby leader is that of its replication.
+            // A standby leader reports its replication state instead of "running".
             member.isFailingLeader = member.isSilent || row.state != "running" && !settings.isStandbyCluster
             return member
         }
@@ -124,9 +128,10 @@ package struct Assessment: Sendable {
         member.trouble = trouble(row, leader, member)
         let mayLead = facts.cluster.member(row.name)?.mayLead ?? false
         let isSafe = !settings.isSynchronous || row.role == .syncStandby || row.role == .quorumStandby
-        // A promotion ends the pause and replays what was received. A standby without a stream may have all there is.
+        // Promotion resumes paused replay and replays all received WAL. A replica that is not streaming might still be
+        // up to date.
         let isHarmless = answer?.isReplayPaused == true || hasNearlyAll(row)
-        // A delayed replica can be without trouble and yet lack WAL.
+        // A delayed replica can be missing WAL even if no problem is reported for it.
         let isStalled = applyDelay(of: row.name) != nil && row.state != "streaming" && !hasNearlyAll(row)
         let isFit = member.trouble == nil && !isStalled || isHarmless && member.trouble?.isGrave == false
         let isOutdated = row.timeline.map { own in leader?.timeline.map { own < $0 } ?? false } ?? false
@@ -134,7 +139,7 @@ package struct Assessment: Sendable {
         return member
     }
 
-    /// A running standby that lacks no more than `maximum_lag_on_failover`.
+    /// Whether the replica is running and its lag is at most `maximum_lag_on_failover`.
     private func hasNearlyAll(_ row: ClusterPage.Row) -> Bool {
         guard ["running", "in archive recovery"].contains(row.state), let lag = row.progress?.current.lag else {
             return false
@@ -142,7 +147,7 @@ package struct Assessment: Sendable {
         return lag <= settings.maximumLagOnFailover
     }
 
-    /// What keeps a member that doesn't lead from being well.
+    /// Returns the problem of a replica, or nil if it is healthy.
     private func trouble(_ row: ClusterPage.Row, _ leader: ClusterPage.Row?, _ member: Member) -> Trouble? {
         let name = row.name
         if member.isSilent { return silence(of: name, leader) }
@@ -150,7 +155,7 @@ package struct Assessment: Sendable {
             return trouble
         }
         let isDelayed = applyDelay(of: name) != nil
-        // A standby that doesn't stream reports the timeline of its last restart point, which may be long past.
+        // A replica that is not streaming reports the timeline of its last restart point, which can be much older.
         if row.state == "streaming", !isDelayed, let own = row.timeline, let theirs = leader?.timeline, own < theirs {
             return Trouble(
                 brief: "still on timeline \(own)", says: "\(name) is still on timeline \(own).",
@@ -168,7 +173,7 @@ package struct Assessment: Sendable {
         let reason = lacksStream ? ReportedTrouble(page: facts.answers[name]?.why) : nil
         // After a restart or a timeline switch, PostgreSQL streams only when it has replayed the WAL that it already has.
         if isDelayed, lacksStream, reason == nil { return nil }
-        // A standby that says why it doesn't stream is behind for that reason.
+        // If the replica reports why it is not streaming, that reason also explains its lag.
         if reason == nil, let lag = row.progress?.current.lag, settings.maximumLagOnFailover > .zero,
             lag > settings.maximumLagOnFailover
         {
@@ -242,7 +247,7 @@ package struct Assessment: Sendable {
             todo: "Mend that; the agent starts it again by itself.", isGrave: true)
     }
 
-    /// What a state says of PostgreSQL.
+    /// Returns the phrase that describes a member state in a sentence about PostgreSQL, such as "has crashed".
     static func sentence(_ state: String) -> String {
         switch MemberState(rawValue: state) {
         case .startFailed, .restartFailed: "can't start"
@@ -254,20 +259,20 @@ package struct Assessment: Sendable {
         }
     }
 
-    /// Why PostgreSQL is down at this member, in its own words where it has said something.
+    /// Returns why PostgreSQL is down on the member, using PostgreSQL's own error message if there is one.
     func failure(of name: MemberName) -> String? {
         let why = facts.answers[name]?.why
         let failure = why?["last_failure"]
         // If the member has to be reinitialized, failed starts are only a consequence.
         if let trouble = ReportedTrouble(page: why), trouble.needsReinit { return trouble.text }
         switch facts.cluster.member(name)?.state {
-        // The next task is under way: what failed was an earlier one.
+        // Another job is running, so the recorded failure belongs to an earlier one.
         case .stopping: return nil
-        // An agent whose PostgreSQL can't start tries again in every turn.
+        // If PostgreSQL cannot start, the agent retries in every HA cycle.
         case .starting, .startingAfterCustomBootstrap, .restarting:
             guard FailedJobKind(lastFailure: failure) == .start, isRecent(failure, at: name) else { return nil }
         case .crashed, .stopped:
-            // What the agent says now counts before a task that failed long ago.
+            // The agent's current problem takes precedence over a job that failed long ago.
             if let trouble = why?["trouble"]?.string { return trouble }
             guard isRecent(failure, at: name) else { return nil }
         default: break
@@ -278,7 +283,8 @@ package struct Assessment: Sendable {
 }
 
 extension Assessment {
-    /// Why promotions fail, one reason a member that has tried of late. A later one that succeeded stands in the history.
+    /// The reasons for recently failed promotions, one per member. A failure is omitted if the timeline history records
+    /// a later successful promotion.
     var failedPromotions: [String] {
         let succeeded = facts.cluster.history?.rows.last?.time.flatMap(WallTime.init(text:))
         return members.compactMap { member in
@@ -291,13 +297,13 @@ extension Assessment {
         }
     }
 
-    /// Within the last two turns.
+    /// Whether the event happened within the last two HA cycles.
     private func isRecent(_ event: JSON?, at name: MemberName) -> Bool {
         guard let time = event?["at"]?.wallTime else { return false }
         return age(of: time, at: name) < settings.loopWait + settings.loopWait + .seconds(5)
     }
 
-    /// `time` is by the member's clock.
+    /// Returns how long ago `time` was. `time` is measured on the member's clock.
     private func age(of time: WallTime, at name: MemberName) -> Duration {
         facts.at + (facts.answers[name]?.clockAhead ?? .zero) - time
     }
@@ -310,7 +316,7 @@ extension ClusterPage.Distance {
 extension Duration {
     package var secondsRoundedUp: Int64 { components.seconds + (components.attoseconds > 0 ? 1 : 0) }
 
-    /// `40 s`, `12 min`, `3 h`, `5 days`.
+    /// The duration rounded to one unit, such as `40 s`, `12 min`, `3 h` or `5 days`.
     package var spoken: String {
         let seconds = max(0, wholeSeconds)
         if seconds < 100 { return "\(seconds) s" }

@@ -1,19 +1,20 @@
-// What a cluster is judged by: its keys in the store, and what each member says when it is asked.
+// The input of a health assessment: the cluster's keys in the DCS and the status that each member reports.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Gathered by an observer: `patronictl`, or the agent that serves the dashboard.
+/// The state of a cluster as collected by an observer, which is `patronictl` or the agent that serves the dashboard.
 package struct ClusterFacts: Sendable {
     package var scope: String
     package var cluster: Cluster
     package var settings: ClusterSettings
-    /// On the observer's clock, as all times here.
+    /// The time of the observation. All times in this type use the observer's clock.
     package var at: WallTime
-    /// Why the observer can't read the store; the cluster is then the one that it read last.
+    /// The error that prevents the observer from reading the DCS. If it is set, `cluster` is the last state that was
+    /// read.
     package var storeTrouble: String?
     package var answers: [MemberName: MemberAnswer]
-    /// Members that the store named since the observer began, and names no more.
+    /// The members that have disappeared from the DCS since the observer started, with the time of their disappearance.
     package var gone: [MemberName: WallTime]
     package var lease: LeaseView?
 
@@ -32,7 +33,7 @@ package struct ClusterFacts: Sendable {
     }
 }
 
-/// Until when the leader may go on if it can't renew its key.
+/// The leader's lease: how long it can remain the leader without renewing the leader lock.
 package struct LeaseView: Sendable, Hashable {
     package var holder: MemberName
     package var ends: WallTime
@@ -45,18 +46,18 @@ package struct LeaseView: Sendable, Hashable {
     }
 }
 
-/// What one member said when it was asked.
+/// One member's responses to the observer's REST requests.
 package struct MemberAnswer: Sendable {
     package enum Status: Sendable {
-        /// `GET /patroni`.
+        /// The body of `GET /patroni`.
         case page(JSON)
         case silent(String)
     }
 
     package var status: Status
-    /// `GET /why`; nil: it keeps no flight record, or was not asked.
+    /// The body of `GET /why`, or nil if the member has no flight record or was not queried.
     package var why: JSON?
-    /// `GET /writes`; nil: not asked, or a program without that route.
+    /// The result of `GET /writes`, or nil if the member was not queried or does not have that endpoint.
     package var writes: WriteReport?
     /// How far the member's clock is ahead of the observer's.
     package var clockAhead: Duration
@@ -68,8 +69,8 @@ package struct MemberAnswer: Sendable {
         self.clockAhead = clockAhead
     }
 
-    /// How far the clock of the member that gave this `GET /why` page is ahead of the observer's, on which it is `now`;
-    /// nil: the page has no time.
+    /// Returns how far the member's clock is ahead of the observer's clock, which reads `now`. Returns nil if the `GET
+    /// /why` response has no timestamp.
     package static func clockAhead(in why: JSON, of now: WallTime) -> Duration? {
         why["at"]?.wallTime.map { $0 - now }
     }
@@ -81,13 +82,13 @@ package struct MemberAnswer: Sendable {
     package var goesOnWithoutStore: Bool { page?["failsafe_mode_is_active"]?.bool == true }
     package var isReplayPaused: Bool { page?["xlog"]?["paused"]?.bool == true }
 
-    /// When the store last answered the member.
+    /// When the member last reached the DCS.
     package var storeSeen: WallTime? {
         guard let seconds = page?["dcs_last_seen"]?.int, seconds > 0 else { return nil }
         return WallTime(secondsSince1970: seconds) - clockAhead
     }
 
-    /// The standbys that stream from it: application name and synchronous state.
+    /// The application name and synchronous state of each replica that streams from the member.
     var streams: [(name: String, syncState: String)] {
         (page?["replication"]?.array ?? []).compactMap { row in
             guard row["state"] == "streaming", let name = row["application_name"]?.string else { return nil }
@@ -97,7 +98,8 @@ package struct MemberAnswer: Sendable {
 }
 
 extension Cluster {
-    /// While the store is silent the members' own answers are newer than its last contents.
+    /// Returns the cluster updated with the members' responses. While the DCS is unreachable, they are more recent than
+    /// its last known contents.
     package func asTold(by answers: [MemberName: MemberAnswer]) -> Cluster {
         var cluster = self
         if let leader, answers[leader.name]?.role == .replica { cluster.leader = nil }
@@ -114,7 +116,7 @@ extension Cluster {
 }
 
 extension Member {
-    /// Takes over the member's answer to `GET /patroni`.
+    /// Updates the member from its response to `GET /patroni`.
     fileprivate mutating func follow(_ page: JSON, as role: MemberRole?) {
         func position(_ name: String) -> LSN? { page["xlog"]?[name]?.int.flatMap(LSN.init(number:)) }
         self.role = role

@@ -1,29 +1,31 @@
-// The advice to copy a member anew. It costs the most, so it comes last and names its size and time.
+// Advice to reinitialize a member. This is the most expensive remedy, so it is offered last, with its size and
+// duration.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension CopyAdvice {
-    /// What a link of 1 Gbit/s carries in a second.
+    /// The approximate throughput of a 1 Gbit/s link, in bytes per second.
     private static let pace = 100_000_000
 
-    /// `36 GB, at 100 MB/s some 6 min`.
+    /// Describes the size and duration of a base backup, such as `36 GB, at 100 MB/s some 6 min`.
     package static func cost(_ size: ByteCount) -> String {
         "\(size.short), at 100 MB/s some \(Duration.seconds(max(1, size.bytes / Int64(pace))).spoken)"
     }
 }
 
 extension Assessment {
-    /// What a new copy costs; nil: the leader has not told the size of its data.
+    /// The size and duration of a base backup, or nil if the leader has not reported its data size.
     package var copyCost: String? {
         Self.leader(in: facts).flatMap { facts.answers[$0]?.writes?.dataSize }.map(CopyAdvice.cost)
     }
 
-    /// The reason without the advice, and the advice with its cost. Nil: something else than a new copy may help.
+    /// Splits an agent's message into the cause and the advice to reinitialize, including its cost. Returns nil if
+    /// another remedy might help.
     func copyAdvice(for name: MemberName, in reason: String, needsReinit: Bool) -> (why: String, cure: String)? {
         let copy = "its data anew\(key("i", "reinit \(facts.scope) \(name)"))\(copyCost.map { ": \($0)" } ?? "")."
         guard needsReinit else {
-            // PostgreSQL's words for a standby that has WAL which the leader never had.
+            // PostgreSQL logs this message if a replica has WAL that the leader never had.
             guard !facts.settings.usePgRewind, reason.contains("is not in this server's history") else { return nil }
             return (reason, "Switch postgresql.use_pg_rewind on, or copy \(copy)")
         }

@@ -1,15 +1,15 @@
-// How the cluster's own etcd is, as the service patroni-care has seen it last.
+// The health of the cluster's managed etcd, as last observed by the patroni-care service.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The service writes it to a file, the agent beside it passes it on in `GET /why`.
+/// The patroni-care service writes this report to a file, and the agent on the same node includes it in `GET /why`.
 package struct EtcdReport: Sendable, Hashable {
     package var at: WallTime
     package var summary: String
-    /// Each says what is wrong and what to do.
+    /// One message per problem, including its remedy.
     package var troubles: [String]
-    /// Machines that have left or were removed.
+    /// The nodes that have left the cluster or were removed.
     package var departed: [String]
 
     package init(at: WallTime, summary: String, troubles: [String] = [], departed: [String] = []) {
@@ -33,8 +33,8 @@ package struct EtcdReport: Sendable, Hashable {
     /// The service's metrics in Prometheus text format, which the agent appends to `GET /metrics`.
     package static func metricsPath(scope: String) -> String { "/run/patroni-care/\(scope).prom" }
 
-    /// As it may be passed on at `now`, by the clock of the machine that wrote it: an old report only says that it is old. The
-    /// service's longest chore takes three minutes.
+    /// Returns the report to publish at `now`, measured on the clock of the node that wrote it. A stale report is
+    /// replaced by a warning that the service is not reporting. The service's longest task takes three minutes.
     package func passedOn(by member: MemberName, at now: WallTime) -> EtcdReport {
         guard now - at > .seconds(240) else { return self }
         let trouble = "patroni-care on \(member) has been silent for \((now - at).spoken). Look at that service."
@@ -43,7 +43,7 @@ package struct EtcdReport: Sendable, Hashable {
 }
 
 extension Assessment {
-    /// Of the members that answer, the newest first.
+    /// The etcd reports of the reachable members, newest first.
     var etcdReports: [EtcdReport] {
         facts.answers.sorted { $0.key < $1.key }.compactMap { _, answer in
             guard answer.page != nil, var report = EtcdReport(answer.why?["etcd"]) else { return nil }
@@ -52,12 +52,12 @@ extension Assessment {
         }.sorted { $0.at > $1.at }
     }
 
-    /// etcd's troubles come after PostgreSQL's, and take the place of "Nothing to do".
+    /// Adds etcd's problems to the headline. They come after PostgreSQL's problems and replace "Nothing to do".
     func besideEtcd(_ plain: Headline) -> Headline {
         var (headline, troubles) = (plain, [String]())
         let reports = etcdReports
         for trouble in reports.flatMap(\.troubles) where !troubles.contains(trouble) { troubles.append(trouble) }
-        // Where writes don't work, a sound etcd would only distract from the reason.
+        // If writes are failing, the status of a healthy etcd would only distract from the cause.
         if troubles.isEmpty, headline.level == .bad { return headline }
         if headline.level == .good, !troubles.isEmpty {
             (headline.level, headline.todo) = (.warning, troubles.removeFirst())

@@ -1,10 +1,11 @@
-// Headlines of a cluster with a leader: is it there, does it take writes, and what threatens them.
+// Headlines for a cluster that has a leader: whether the leader is reachable, whether it accepts writes, and what puts
+// writes at risk.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension Assessment {
-    // MARK: is the leader there?
+    // MARK: Leader availability
 
     static let leaderRules = [
         HeadlineRule("leader-is-silent") { now in
@@ -83,7 +84,7 @@ extension Assessment {
         return "Wait. \(candidateNames) takes over when the lease ends"
     }
 
-    // MARK: does it take writes?
+    // MARK: Write availability
 
     static let writeRules = [
         HeadlineRule("no-new-client-gets-in") { now in
@@ -127,7 +128,8 @@ extension Assessment {
         },
     ]
 
-    /// What PostgreSQL says to a new client, without the address that libpq puts before it, and what helps.
+    /// Builds the headline for a rejected client connection from PostgreSQL's error message, without libpq's address
+    /// prefix, and adds advice.
     private func refusal(by leader: MemberName, _ message: String, cause: WriteReport.RefusalCause) -> Headline {
         let words = message.firstRange(of: "FATAL:").map { message[$0.upperBound...] } ?? message[...]
         let why = words.drop { $0 == " " }
@@ -141,7 +143,7 @@ extension Assessment {
         return Headline(.bad, "New clients can't write. PostgreSQL on \(leader) refuses them: \(why).", todo)
     }
 
-    /// A switchover needs the store, and a member that can take over.
+    /// A hint to switch over. It is empty unless the DCS is reachable and a replica can be promoted.
     private var evasion: String {
         if facts.storeTrouble != nil || candidates.isEmpty { return "" }
         return " A switchover\(key("s", "switchover")) moves the writes."
@@ -160,7 +162,8 @@ extension Assessment {
             }
     }
 
-    /// Why commits go unconfirmed: replay that is paused, names that no standby has, or standbys that are away.
+    /// Explains why commits are not confirmed: replay is paused, no standby matches `synchronous_standby_names`, or the
+    /// standbys are unreachable.
     private func cure(of report: WriteReport, _ leader: MemberName) -> String {
         let paused = members.filter { facts.answers[$0.name]?.isReplayPaused == true }.map(\.name.text)
         if report.commitLevel == "remote_apply", !paused.isEmpty {
@@ -177,14 +180,14 @@ extension Assessment {
         return "Look at disk and network of \(chosen.map(\.name).listed("and"))."
     }
 
-    // MARK: they work; what threatens them?
+    // MARK: Warnings while writes work
 
     private var working: String {
         guard let leader else { return "" }
         if settings.isStandbyCluster {
             return "This is a standby cluster: it takes no writes. \(leader.name) leads it."
         }
-        // Patroni has no write test: its own report that the primary runs is all there is.
+        // Patroni has no write probe, so the only evidence is its own report that the primary is running.
         return writes == nil
             ? "\(leader.name) leads and takes writes, by its own account." : "Writes work. \(leader.name) leads."
     }

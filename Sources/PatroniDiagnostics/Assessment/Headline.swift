@@ -1,4 +1,5 @@
-// The first lines of `patronictl top` and of the dashboard: do writes work, who leads, what to do.
+// The summary at the top of `patronictl top` and the dashboard: whether writes work, which member is the leader, and
+// what to do.
 
 import PatroniClusterModel
 import PatroniHA
@@ -10,9 +11,10 @@ package struct Headline: Sendable, Hashable {
     package var level: Level
     package var says: String
     package var todo: String
-    /// Each names one thing to mend or to know.
+    /// Additional details, each describing one problem or fact.
     package var items: [String]
-    /// `todo` ends in "when the lease ends", without a full stop, so that the time left can follow.
+    /// If true, `advice` ends with "when the lease ends" and has no full stop, so that the remaining time can be
+    /// appended.
     package var waitsForLease: Bool
 
     init(_ level: Level, _ says: String, _ todo: String, items: [String] = [], waitsForLease: Bool = false) {
@@ -31,7 +33,7 @@ package struct Headline: Sendable, Hashable {
     }
 }
 
-/// A situation of a cluster and what is said of it.
+/// A rule that produces a headline if the cluster is in a particular state.
 struct HeadlineRule: Sendable {
     let name: String
     let say: @Sendable (Assessment) -> Headline?
@@ -48,8 +50,8 @@ extension Assessment {
         return Headline(.unknown, "Whether writes work is not known.", "Ask patronictl why.")
     }
 
-    /// For texts that are read once: with the time that is left. Where the leader has not told when it last renewed its lease, that
-    /// may have been a moment ago.
+    /// Returns the headline with the remaining lease time filled in, for output that is not refreshed. If the leader
+    /// has not reported its last renewal, a full `ttl` is assumed.
     package func headline(at now: WallTime) -> Headline {
         var headline = self.headline
         guard headline.waitsForLease else { return headline }
@@ -59,7 +61,7 @@ extension Assessment {
         return headline
     }
 
-    /// From top to bottom; the first that matches speaks. What stands in the way of writes comes before what threatens them.
+    /// The rules in order of precedence. The first match wins. Conditions that block writes come before warnings.
     static let rules: [HeadlineRule] =
         [
             HeadlineRule("nothing-known") { now in now.members.isEmpty ? now.nothingKnown : nil },
@@ -84,13 +86,14 @@ extension Assessment {
             },
         ] + leaderRules + writeRules + warningRules
 
-    // MARK: shared by the rules
+    // MARK: Helpers for the rules
 
     var answering: [Member] { members.filter { !$0.isSilent && facts.answers[$0.name]?.page != nil } }
-    /// How long an agent may have heard nothing of the store while that is well.
+    /// The longest time that an agent can go without a response from a healthy DCS.
     private var storePatience: Duration { settings.loopWait + settings.retryTimeout }
 
-    /// Patroni doesn't report its clock, so what it says about the store counts only where the observer can't read it either.
+    /// Whether the member cannot reach the DCS. Patroni does not report its clock, so its `dcs_last_seen` is only used
+    /// if the observer cannot read the DCS either.
     func missesStore(_ member: Member) -> Bool {
         guard let answer = facts.answers[member.name] else { return false }
         if answer.goesOnWithoutStore { return true }
@@ -98,7 +101,8 @@ extension Assessment {
         return facts.at - seen > storePatience
     }
 
-    /// Members that lose the leader while the observer can't read the store either have lost it to the store's silence.
+    /// Whether the DCS is down. If there is no leader and the observer cannot read the DCS either, the outage is
+    /// assumed to be the cause.
     private var isStoreGone: Bool {
         !answering.isEmpty && (answering.allSatisfy(missesStore) || facts.storeTrouble != nil && leader == nil)
     }
@@ -109,7 +113,7 @@ extension Assessment {
 
     private var storeItems: [String] { facts.storeTrouble.map { [$0] } ?? [] }
 
-    // MARK: the store or the agents are gone
+    // MARK: DCS or agents unreachable
 
     private var nothingKnown: Headline {
         guard facts.storeTrouble != nil else {
@@ -123,7 +127,7 @@ extension Assessment {
     }
 
     private var noAgentAnswers: Headline {
-        // Without the store the observer may know a single member of many.
+        // Without the DCS, the observer might have the address of only one of several members.
         let only = members.count == 1 ? members.first?.name : nil
         let silent =
             only.map { facts.storeTrouble == nil ? "\($0) does not answer" : "Neither the store nor \($0) answers" }
@@ -177,7 +181,7 @@ extension Assessment {
             "\(bring): writes stop when the lease ends", items: storeItems, waitsForLease: true)
     }
 
-    // MARK: no member leads
+    // MARK: No leader
 
     private var withoutLeader: Headline {
         let says = "Writes don't work. No member leads."
@@ -217,7 +221,8 @@ extension Assessment {
             items: against.map(reason))
     }
 
-    /// PostgreSQL's own words, where it can't start: the obstacle only says that it doesn't run.
+    /// Describes an obstacle. If PostgreSQL cannot start, its error message is used, because the obstacle only states
+    /// that it is not running.
     private func reason(_ obstacle: (name: MemberName, word: String, text: String)) -> String {
         guard ["not_running", "starting", "busy"].contains(obstacle.word), failure(of: obstacle.name) != nil,
             let trouble = members.first(where: { $0.name == obstacle.name })?.trouble
@@ -230,12 +235,13 @@ extension Assessment {
         return "\(member.name) may not lead (nofailover or failover_priority: 0)."
     }
 
-    /// Words of ``Obstacle`` for what ends by itself within seconds.
+    /// The codes of the ``PromotionObstacle`` cases that resolve themselves within seconds.
     private static let passingObstacles: Set<String> = [
         "backing_off", "busy", "lost_race", "not_asked", "settling_down", "starting", "undecided",
     ]
 
-    /// What prevents each member from leading: by its own account, or else by the answer that covers the most members.
+    /// Why each member cannot be promoted. A member's own report is preferred. Otherwise the report that covers the
+    /// most members is used.
     private var obstacles: [(name: MemberName, word: String, text: String)] {
         let views = facts.answers.sorted { $0.key < $1.key }.compactMap { name, answer in
             answer.why?["nobody_leads"]?["members"]?.array.map { (name: name, rows: $0) }

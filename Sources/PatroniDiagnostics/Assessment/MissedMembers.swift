@@ -1,16 +1,17 @@
-// Members that the store has named and no longer names.
+// Tracks members that have disappeared from the DCS.
 
 import PatroniClusterModel
 import PatroniSupport
 
 package struct MissedMembers: Sendable {
-    /// Since when the store doesn't name them.
+    /// When each absent member disappeared from the DCS.
     package private(set) var gone: [MemberName: WallTime] = [:]
     private var known: [MemberName: Member] = [:]
 
     package init() {}
 
-    /// A member that stays away for an hour may have been taken away on purpose.
+    /// Records which members are present. A member that has been absent for an hour is forgotten, because it might have
+    /// been removed on purpose.
     package mutating func look(at cluster: Cluster, _ now: WallTime) {
         for name in known.keys where gone[name] == nil && !cluster.hasMember(name) { gone[name] = now }
         gone = gone.filter { !cluster.hasMember($0.key) && now - $0.value < .seconds(3600) }
@@ -18,6 +19,6 @@ package struct MissedMembers: Sendable {
         for member in cluster.members { known[member.name] = member }
     }
 
-    /// All members to ask: one whose key has expired may still run.
+    /// All members to query. A member whose key has expired might still be running.
     package var everybody: [Member] { known.values.sorted { $0.name < $1.name } }
 }

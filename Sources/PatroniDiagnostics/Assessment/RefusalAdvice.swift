@@ -1,9 +1,9 @@
-// What helps when PostgreSQL rejects a new connection, according to its error message.
+// Advice for a connection that PostgreSQL rejected, selected by the error message.
 
 import PatroniClusterModel
 
 enum RefusalAdvice {
-    /// For errors that affect all clients; nil if the message is not recognized.
+    /// Returns advice for an error that affects all clients, or nil if the message is not recognized.
     static func forClients(_ message: String, cause: WriteReport.RefusalCause, on member: MemberName, restart: String)
         -> String?
     {
@@ -26,7 +26,7 @@ enum RefusalAdvice {
         return nil
     }
 
-    /// For errors that might affect only the agent's role or database.
+    /// Returns advice for an error that might affect only the agent's role or database.
     static func forAgent(_ message: String) -> String {
         if message.contains("pg_hba.conf") {
             return

@@ -1,35 +1,35 @@
-// What came of writing something at the primary, as a new client would: `GET /writes`.
+// The result of a test write on the primary through a new connection, as returned by `GET /writes`.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// How a trial finds out whether a new client's write gets through.
+/// How a probe determines whether a new client can write.
 package enum WriteTrialKind: Sendable, Hashable {
-    /// It writes: the one sign that writes work.
+    /// The probe commits a write, which is the only proof that writes work.
     case writing
-    /// It opens a session and looks at what stands against writes. An idle cluster archives no WAL for that; a disk that hangs
-    /// goes unseen.
+    /// The probe opens a session and checks for conditions that block writes. This does not make an idle cluster
+    /// archive WAL, but it cannot detect a hung disk.
     case looking
 
-    /// How long a trial may take.
+    /// The maximum duration of a probe.
     package var limit: Duration { self == .writing ? .seconds(4) : .seconds(2) }
 }
 
-/// The one sign that writes work is a write that got through.
+/// The result of a write probe. Only a successful write proves that writes work.
 package struct WriteReport: Sendable, Hashable {
     package enum Outcome: Sendable, Hashable {
-        /// A new session has written, and the commit was confirmed by all that it waits for. After ``WriteTrialKind/looking``:
-        /// nothing stands against that.
+        /// A new session committed a write, and all required standbys confirmed it. For
+        /// ``WriteProbeKind/readOnlyCheck``, no condition that blocks writes was found.
         case written
         /// The commit is on the primary's disk, and no standby confirms it.
         case unconfirmed
-        /// New sessions are read-only by this setting.
+        /// The named setting makes new sessions read-only.
         case readOnly(String)
-        /// PostgreSQL lets no new client in, in its own words.
+        /// PostgreSQL rejects new connections with this error message.
         case refused(String)
-        /// PostgreSQL refuses the agent's own login. Other clients may write.
+        /// PostgreSQL rejects the agent's credentials. Other clients might be able to write.
         case unasked(String)
-        /// No answer in time: a frozen postmaster, or a disk that hangs.
+        /// The probe timed out, for example because the postmaster is frozen or the disk hangs.
         case silent(String)
     }
 
@@ -45,12 +45,12 @@ package struct WriteReport: Sendable, Hashable {
     package var outcome: Outcome
     /// Applies only if the outcome is ``Outcome/refused(_:)``.
     package var refusalCause = RefusalCause.serverError
-    /// On the member's own clock.
+    /// The time of the probe, on the member's clock.
     package var at: WallTime
-    /// `synchronous_standby_names` and `synchronous_commit`, as far as they were read.
+    /// The value of `synchronous_standby_names`, or empty if it was not read. `commitLevel` holds `synchronous_commit`.
     package var names: String
     package var commitLevel: String
-    /// What a new copy of this server would have to carry; nil: not measured yet.
+    /// The size of a base backup of this server, or nil if it has not been measured yet.
     package var dataSize: ByteCount?
 
     package init(_ outcome: Outcome, at: WallTime, names: String = "", commitLevel: String = "") {
@@ -60,13 +60,13 @@ package struct WriteReport: Sendable, Hashable {
         self.commitLevel = commitLevel
     }
 
-    /// Does a new client's write fail to get through? Nil: that is not known.
+    /// Whether writes from new clients fail, or nil if that is unknown.
     package var isBlocked: Bool? {
         if case .unasked = outcome { return nil }
         return outcome != .written
     }
 
-    /// What blocks writes; nil: nothing that is known.
+    /// The reason why writes are blocked, or nil if there is no known reason.
     package var obstacle: String? {
         switch outcome {
         case .written, .unasked: nil
@@ -92,7 +92,7 @@ package struct WriteReport: Sendable, Hashable {
         return out
     }
 
-    /// Nil when it is another page: Patroni answers every unknown path with its status.
+    /// Returns nil if the JSON is not a write report. Patroni responds to every unknown path with its status page.
     package init?(json: JSON?) {
         guard let json, let word = json["writes"]?.string, let at = json["at"]?.wallTime else { return nil }
         let says = json["says"]?.string ?? ""

@@ -1,10 +1,10 @@
-// One line of the flight record: something changed at a member.
+// One line of the flight record, which describes a change on a member.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// A change, with the time it was complete.
+/// An event and the time at which it completed.
 package struct FlightEntry: Sendable, Hashable, Codable {
     package var at: WallTime
     package var member: MemberName
@@ -13,25 +13,26 @@ package struct FlightEntry: Sendable, Hashable, Codable {
     private enum CodingKeys: String, CodingKey { case at, member, event }
 
     package enum Event: Sendable, Hashable, Codable {
-        /// The agent has started, in this version.
+        /// The agent started, with this version.
         case started(version: String)
-        /// A turn that decided something else than the one before.
+        /// An HA cycle whose decisions differ from those of the previous one.
         case turn(TurnRecord)
-        /// An operator's request began a task between two turns; the rules' own tasks stand in their turn.
+        /// An operator's request started a job between two HA cycles. Jobs that the rules start are part of their
+        /// cycle's record.
         case requested(Job)
         case ended(Job, JobOutcome, took: Duration)
-        /// The leadership was handed over, or the agent ended.
+        /// The member handed over leadership, or the agent exited.
         case letGo(ShutdownRecord)
         /// This member became the primary, or tried to.
         case promotion(PromotionRecord)
-        /// No member leads: what prevents each of them.
+        /// The cluster has no leader. The report lists each member's obstacle.
         case nobodyLeads(ElectionReport)
-        /// The lease was over and the agent had not stopped PostgreSQL, so the fencer did.
+        /// The fencer terminated PostgreSQL, because the lease expired and the agent had not stopped it.
         case fenced(processes: Int, ago: Duration)
-        /// A primary stands still, as another member may lead soon.
+        /// The primary was suspended, because another member might be promoted soon.
         case held
         case released(after: Duration)
-        /// What only this member had, in a sentence, when its data were thrown away.
+        /// A one-sentence summary of the transactions that were lost when this member's data was discarded.
         case lost(String)
 
         private enum CodingKeys: String, CodingKey {
@@ -52,15 +53,16 @@ package struct FlightEntry: Sendable, Hashable, Codable {
     package var turn: TurnRecord? { if case .turn(let turn) = event { turn } else { nil } }
 }
 
-// MARK: as a line
+// MARK: Serialization
 
 extension FlightEntry {
-    /// Grows when lines change in a way that older readers can't skip.
+    /// The format version. It is incremented for changes that older readers cannot ignore.
     static let format: Int64 = 1
 
     private static let sumMark = ",\"sum\":\""
 
-    /// One line of JSON without its end, free of secrets, with a checksum as the last field.
+    /// Returns the entry as one line of JSON without a line feed. Secrets are redacted, and the last field is a
+    /// checksum.
     package func line() throws -> String {
         var entry = self
         var isLastCurrent = false
@@ -70,7 +72,7 @@ extension FlightEntry {
         }
         if case .turn(var turn) = event {
             turn.observation = Redaction.observation(turn.observation)
-            // In ordinary times both are the same, and they are the longest part.
+            // The two cluster states are normally equal and make up most of the line, so only one is stored.
             isLastCurrent = turn.cluster == turn.observation.lastClusterWithLeader
             if isLastCurrent { turn.observation.lastClusterWithLeader = nil }
             entry.event = .turn(turn)
@@ -82,7 +84,7 @@ extension FlightEntry {
         return text + Self.sumMark + Self.sum(text) + "\"}"
     }
 
-    /// Reads a line back. Every single changed byte is noticed.
+    /// Parses a line. The checksum detects any single changed byte.
     package init(line: String) throws(RecordError) {
         guard let mark = line.ranges(of: Self.sumMark).last else {
             throw RecordError("it has no checksum: it is no line of a flight record, or its end is missing")
@@ -103,7 +105,7 @@ extension FlightEntry {
         }
     }
 
-    /// CRC-32 as in zlib, eight hexadecimal digits.
+    /// Returns the CRC-32 that zlib computes, as eight hexadecimal digits.
     private static func sum(_ text: Substring) -> String {
         var remainder = UInt32.max
         for byte in text.utf8 {

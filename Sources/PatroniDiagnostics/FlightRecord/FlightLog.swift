@@ -1,10 +1,10 @@
-// Which turns are worth remembering, and the last of them in memory.
+// Selects the HA cycles that are worth recording, and keeps the most recent entries in memory.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// What a turn came to, without what changes all the time. Two turns with the same fingerprint tell the same.
+/// The outcome of an HA cycle without its volatile values. Cycles with equal fingerprints are repetitions.
 struct TurnFingerprint: Sendable, Hashable {
     private let rules: [String]
     private let reason: Reason?
@@ -21,29 +21,30 @@ struct TurnFingerprint: Sendable, Hashable {
     }
 }
 
-/// The last changes at one member.
+/// The most recent flight record entries of one member.
 package struct FlightLog: Sendable {
     /// How many changes are kept in memory.
     package static let capacity = 96
-    /// A member that repeats the same (no answer from the store to each attempt) is recorded this often.
+    /// The minimum interval between entries for a repeated action, such as retrying an unreachable DCS.
     static let repetition: Duration = .seconds(10)
 
     package private(set) var entries: [FlightEntry] = []
     private var last: (fingerprint: TurnFingerprint, at: Moment)?
-    /// When the leader key was last seen to be held.
+    /// When a leader lock was last observed.
     package private(set) var leaderLastSeen: Moment?
     private var report: ElectionReport?
     private var asked: (fingerprint: [MemberName: String], at: Moment)?
-    /// While no member leads and nothing changes, the others are asked for their obstacles this often.
+    /// The interval at which other members are queried for their obstacles while there is no leader and nothing
+    /// changes.
     private static let patience: Duration = .seconds(30)
 
     package init() {}
 
-    /// What an earlier run of the agent has written down comes before everything of this one.
+    /// Prepends the entries from an earlier run of the agent.
     package mutating func recall(_ earlier: [FlightEntry]) { entries = (earlier + entries).suffix(Self.capacity) }
 
-    /// Takes in a turn that has ended, with the role that the member has then. Gives back what is to be written: nothing
-    /// when all is as it was.
+    /// Records a finished HA cycle and the member's resulting role. Returns the entry to write, or nil if nothing has
+    /// changed.
     package mutating func note(_ turn: TurnRecord, role: MemberRole) -> FlightEntry? {
         let fingerprint = TurnFingerprint(turn, role: role)
         let (previous, seen) = (last, leaderLastSeen)
@@ -51,7 +52,7 @@ package struct FlightLog: Sendable {
         if turn.cluster?.isUnlocked == false { leaderLastSeen = turn.began }
         let isRepeated = previous?.fingerprint == fingerprint
         if isRepeated, turn.deeds.isEmpty { return nil }
-        // Counts from the last repetition that was written, so that a fast loop of them is still recorded.
+        // The interval is measured from the last repetition that was written, so that a fast loop is still recorded.
         if isRepeated, let previous, turn.began - previous.at < Self.repetition, !turn.beginsJob {
             last = previous
             return nil
@@ -62,7 +63,7 @@ package struct FlightLog: Sendable {
         return note(FlightEntry(at: ended, member: turn.observation.me, event: .turn(turn)))
     }
 
-    /// Takes in anything else.
+    /// Records any other entry.
     @discardableResult
     package mutating func note(_ entry: FlightEntry) -> FlightEntry {
         entries.append(entry)
@@ -70,21 +71,23 @@ package struct FlightLog: Sendable {
         return entry
     }
 
-    /// The election report, when it differs from the last one. Nil: a member leads, or nothing is new.
+    /// Stores the election report and returns it if it differs from the last one. Returns nil if there is a leader or
+    /// nothing has changed.
     package mutating func news(_ report: ElectionReport?) -> ElectionReport? {
         defer { self.report = report }
         guard let report, report.fingerprint != self.report?.fingerprint else { return nil }
         return report
     }
 
-    /// The rules decided without asking other members: is it time to ask them, so that the report knows their obstacles?
+    /// Returns true, and records the time, if the other members are due to be queried for their obstacles. It is used
+    /// when the rules decided without querying them.
     package mutating func needsAnswers(_ report: ElectionReport, at now: Moment) -> Bool {
         if let asked, asked.fingerprint == report.fingerprint, now - asked.at < Self.patience { return false }
         asked = (report.fingerprint, now)
         return true
     }
 
-    /// What prevents each member from leading now; nil while a member leads.
+    /// Each member's current obstacle to promotion, or nil while there is a leader.
     package var currentElection: ElectionReport? { report }
 }
 

@@ -1,10 +1,10 @@
-// How a member became the primary, or why it did not: the steps of one promotion, written down.
+// The flight record of one promotion attempt.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// Everything a ``Promotion`` was told, and everything it answered.
+/// Every step that a ``Promotion`` requested, and the result of each.
 package struct PromotionRecord: Sendable, Hashable, Codable {
     package var began: Moment
     package var beganAt: WallTime
@@ -35,7 +35,8 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
 
     package mutating func note(_ step: Step) { steps.append(step) }
 
-    /// The first step that would be another one today, from 1; nil when all are the same.
+    /// Replays the record against the current code. Returns the 1-based number of the first step that differs, or nil
+    /// if all match.
     package func replay() -> Int? {
         var promotion = Promotion()
         for (index, step) in steps.enumerated() {
@@ -45,7 +46,7 @@ package struct PromotionRecord: Sendable, Hashable, Codable {
         return nil
     }
 
-    /// The steps and obstacles worth telling. Steps that succeeded at once are left out.
+    /// The noteworthy steps and failures. Steps that succeeded immediately are omitted.
     package var lines: [Story.Line] {
         steps.compactMap { step in
             guard let text = words(step) else { return nil }

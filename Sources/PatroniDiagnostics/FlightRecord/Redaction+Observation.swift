@@ -5,7 +5,8 @@ import PatroniHA
 import PatroniSupport
 
 extension Redaction {
-    /// Rules only look at whether the cluster has a configuration: its contents reach them as settings.
+    /// Removes the dynamic configuration's values. The rules only check that it exists, and read its contents from the
+    /// settings.
     static func observation(_ observation: Observation) -> Observation {
         var copy = observation
         if case .cluster(let cluster) = copy.store { copy.store = .cluster(withoutConfiguration(cluster)) }

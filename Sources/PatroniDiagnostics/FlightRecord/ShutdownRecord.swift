@@ -1,9 +1,9 @@
-// How the leadership was handed over or the agent ended: the steps of one shutdown, written down.
+// The flight record of one handover or agent shutdown.
 
 import PatroniHA
 import PatroniSupport
 
-/// Everything a ``Shutdown`` was told, and everything it answered.
+/// Every step that a ``Shutdown`` requested, and the result of each.
 package struct ShutdownRecord: Sendable, Hashable, Codable {
     package var observation: Observation
     package var purpose: Shutdown.Purpose
@@ -28,7 +28,7 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
         }
     }
 
-    /// Waiting for a slow standby takes many steps; what comes later is left out.
+    /// The number of steps to record. Waiting for a slow replica takes many steps, and later ones are dropped.
     static let maximumSteps = 64
 
     package init(_ observation: Observation, purpose: Shutdown.Purpose = .handingOver) {
@@ -46,7 +46,8 @@ package struct ShutdownRecord: Sendable, Hashable, Codable {
 
     package func wallTime(of moment: Moment) -> WallTime { observation.wallTime + (moment - observation.now) }
 
-    /// The first step that would be another one today, from 1; nil when all are the same.
+    /// Replays the record against the current code. Returns the 1-based number of the first step that differs, or nil
+    /// if all match.
     package func replay() -> Int? {
         var shutdown = beginning
         for (index, step) in steps.enumerated() {

@@ -1,4 +1,4 @@
-// Stories as JSON for programs and as lines for people.
+// Formats transition reports as JSON and as text.
 
 import PatroniClusterModel
 import PatroniHA
@@ -17,7 +17,7 @@ extension Story {
         return out
     }
 
-    /// Reads what ``json`` writes; nil when it is something else.
+    /// Parses the output of ``json``. Returns nil for any other value.
     package init?(json: JSON?) {
         guard let json, let name = json["member"]?.string, let began = json["began"]?.wallTime,
             let steps = json["steps"]?.array
@@ -43,7 +43,7 @@ extension Story {
         }
     }
 
-    /// For people; `zone` tells the offset of local time, in seconds east of UTC.
+    /// Returns the report as text. `zone` returns the local time offset in seconds east of UTC.
     package func text(zone: (WallTime) -> Int) -> String {
         let day = began.iso8601(offset: zone(began)).prefix(10)
         let took = after == nil ? "since \(began.clock(zone(began)))" : "\((ended - began).words)"
@@ -81,7 +81,7 @@ extension Story.Line {
         }
     }
 
-    /// One line, and another for the rule.
+    /// Returns the line as text, followed by a second line for its rule if there is one.
     package func text(zone: (WallTime) -> Int) -> String {
         let head = "  \(at.clock(zone(at)))  \(text)" + (took.map { " (\($0.words))" } ?? "") + "\n"
         guard let rule else { return head }
@@ -106,7 +106,7 @@ extension ElectionReport {
 }
 
 extension WallTime {
-    /// `02:13:07.120`.
+    /// Returns the time of day, such as `02:13:07.120`.
     package func clock(_ offset: Int) -> String {
         let parts = parts(offset: offset)
         return "\(parts.hour.padded(2)):\(parts.minute.padded(2)):\(parts.second.padded(2))."
@@ -115,6 +115,6 @@ extension WallTime {
 }
 
 extension Duration {
-    /// With one digit behind the point.
+    /// The duration in milliseconds, rounded to one decimal place.
     fileprivate var milliseconds: JSON { .double((Double(inNanoseconds) / 1e5).rounded() / 10) }
 }

@@ -1,11 +1,11 @@
-// What a story says of a turn, a task, an answer.
+// Describes HA cycles, jobs and their results for transition reports.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
 extension FlightEntry {
-    /// This entry's part of a story; `previous` is the turn that was told before it.
+    /// Returns the report lines for this entry. `previous` is the preceding HA cycle in the report.
     package func lines(after previous: TurnRecord?) -> [Story.Line] {
         func line(_ text: String, took: Duration? = nil) -> [Story.Line] {
             [Story.Line(at: at, text: text, took: took)]
@@ -31,7 +31,7 @@ extension FlightEntry {
 }
 
 extension TurnRecord {
-    /// What was new, what was asked and done, and how it ended.
+    /// Returns lines for the changes that the cycle observed, its queries and actions, and its outcome.
     package func lines(after previous: TurnRecord?) -> [Story.Line] {
         news(after: previous) + steps.compactMap(line)
     }
@@ -53,7 +53,7 @@ extension TurnRecord {
             case .begin, .takeOver: text += " (\(reason.text(observation.me)))"
             default: break
             }
-            // A task that has only just begun has no duration yet; the line about its end tells it.
+            // A job that has just started has no duration yet. The line for its end reports it.
             let took: Duration? = if case .begin = action { nil } else { step.took }
             return Story.Line(at: at, text: text, took: took, rule: step.verdict.rule, because: because)
         case .settled(let reason, _), .halt(let reason), .withdraw(let reason):
@@ -100,7 +100,7 @@ extension TurnRecord {
         return place + (ahead > .zero ? ", \(ahead) ahead" : ", not ahead")
     }
 
-    // MARK: what was new
+    // MARK: Observed changes
 
     private func news(after previous: TurnRecord?) -> [Story.Line] {
         let before = previous?.observation
@@ -173,7 +173,7 @@ extension ServerStatus {
 }
 
 extension ShutdownRecord {
-    /// How the key was released, without the waiting in between.
+    /// The steps that led to the release of the leader lock, excluding waits.
     package var lines: [Story.Line] {
         steps.compactMap { step in
             func line(_ text: String, took: Duration? = nil) -> Story.Line {
@@ -231,7 +231,7 @@ extension LeaderKeyOutcome {
 }
 
 extension Action {
-    /// The action in the past tense.
+    /// A description of the action in the past tense.
     package var words: String {
         switch self {
         case .renewLeaderKey: "renewed the leader key"
@@ -257,7 +257,7 @@ extension Action {
 }
 
 extension Duration {
-    /// `3.2 ms`, `110 ms`, `1.25 s`, `42 s`.
+    /// The duration with two or three significant digits, such as `3.2 ms`, `110 ms`, `1.25 s` or `42 s`.
     package var words: String {
         let tenths = (inNanoseconds + 50_000) / 100_000
         if tenths < 100 { return "\(tenths / 10).\(tenths % 10) ms" }
@@ -269,7 +269,8 @@ extension Duration {
 }
 
 extension Rules {
-    /// Why a rule exists, by its full name and without fact IDs; nil when there is no rule of that name today.
+    /// Returns the explanation of the rule with this full name, without specification IDs. Returns nil if the rule no
+    /// longer exists.
     package static func sentence(of name: String) -> String? { sentences[name] }
 
     private static let sentences: [String: String] = Dictionary(

@@ -1,23 +1,23 @@
-// The last changes at a member as stories: from one settled state to the next.
+// Groups a member's flight record into transitions from one steady state to the next.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// What a member is, when nothing is under way.
+/// A member's role when no transition is in progress.
 package enum Standing: Sendable, Hashable {
     case leading
     case following(MemberName)
 }
 
 extension TurnRecord {
-    /// Nil while something is under way, or while the leader is unknown.
+    /// The member's steady state, or nil while a transition is in progress or the leader is unknown.
     package var standing: Standing? {
         guard case .settled = end?.decision, observation.job == nil, !beginsJob, let cluster, !cluster.isUnlocked,
             let leader = cluster.leader?.name, let running = observation.server.running
         else { return nil }
         if leader != observation.me {
-            // A member that misses the leader is on the way to another one.
+            // A member that cannot reach the leader is in transition to a new one.
             return running.isPrimary || observation.sealing.missed == leader ? nil : .following(leader)
         }
         let mayLead = running.isPrimary || observation.settings.isStandbyCluster
@@ -30,7 +30,7 @@ extension TurnRecord {
     }
 }
 
-/// How a member came from one settled state to the next, or why it has not arrived yet.
+/// Describes how a member moved from one steady state to the next, or why it has not reached one yet.
 package struct Story: Sendable, Hashable {
     package struct Line: Sendable, Hashable {
         package enum Kind: String, Sendable, Hashable {
@@ -41,9 +41,9 @@ package struct Story: Sendable, Hashable {
         package var at: WallTime
         package var text: String
         package var took: Duration?
-        /// `table/rule`, when a rule decided this.
+        /// The full name (`table/rule`) of the rule that made this decision, if any.
         package var rule: String?
-        /// The rule's sentence.
+        /// The rule's explanation.
         package var because: String?
         package var kind = Kind.other
         /// The members that were queried in this step and did not respond.
@@ -52,19 +52,19 @@ package struct Story: Sendable, Hashable {
 
     package var member: MemberName
     package var before: Standing?
-    /// Nil: the story is not over.
+    /// The resulting state, or nil if the transition is still in progress.
     package var after: Standing?
     package var began: WallTime
     package var ended: WallTime
     package var lines: [Line]
-    /// PostgreSQL's timeline at the end: it tells one change of leader from the next.
+    /// PostgreSQL's timeline at the end, which distinguishes one leader change from the next.
     package var timeline: Timeline?
 
-    /// Another member leads than before.
+    /// Whether the transition ended with a different leader.
     package var isLeaderChange: Bool { leader(after) != nil && leader(after) != leader(before) }
-    /// Who leads at its end, as far as this member knows.
+    /// The leader at the end of the transition, as seen by this member.
     package var newLeader: MemberName? { leader(after) }
-    /// This member became the leader.
+    /// Whether this member became the leader.
     package var isTakeover: Bool { after == .leading && before != .leading }
 
     private func leader(_ standing: Standing?) -> MemberName? {
@@ -75,7 +75,7 @@ package struct Story: Sendable, Hashable {
         }
     }
 
-    /// What it is about, in one sentence without its full stop.
+    /// A one-sentence summary without a full stop.
     package var title: String {
         switch (before, after) {
         case (nil, .leading): "\(member) came up as the leader"
@@ -93,7 +93,8 @@ package struct Story: Sendable, Hashable {
 }
 
 extension FlightLog {
-    /// From state to state, oldest first; the last one may not be over. Small repairs in between are none.
+    /// The transitions, oldest first. The last one might still be in progress. Minor repairs within a steady state are
+    /// omitted.
     package var stories: [Story] {
         var stories: [Story] = []
         var standing: Standing?
@@ -117,7 +118,7 @@ extension FlightLog {
         _ run: [FlightEntry], after previous: TurnRecord?, from before: Standing?, to after: Standing?
     ) -> Story {
         var lines: [Story.Line] = []
-        // An operator's earlier request is part of the story, even if a quiet turn saw it first.
+        // An operator's earlier request belongs to the report, even if an uneventful HA cycle saw it first.
         var previous = previous?.withoutRequest
         for entry in run {
             lines += entry.lines(after: previous)
@@ -141,7 +142,7 @@ extension TurnRecord {
 }
 
 extension FlightEntry {
-    /// An operator wants to know of this, even if all is as before afterwards.
+    /// Whether the entry is worth reporting even if the member ends up in the same state.
     fileprivate var isWeighty: Bool {
         guard case .ended(let job, _, took: _) = event else { return false }
         switch job {

@@ -1,22 +1,22 @@
-// One turn written down: what was seen, what was asked and done, what came of it, and by which rules.
+// The flight record of one HA cycle: its observation, queries, actions, results and the rules that decided.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// Everything the rules were told in one turn, and everything they answered. Fed back, it gives the same decisions.
+/// All inputs and outputs of the rules in one HA cycle. Replaying the inputs produces the same decisions.
 package struct TurnRecord: Sendable, Hashable, Codable {
     package var observation: Observation
-    /// The member's memory before this turn.
+    /// The state of the rules before this HA cycle.
     package var memory: Memory
     package var steps: [Step]
     package var took: Duration
-    /// When the leader key was last seen to be held.
+    /// When a leader lock was last observed.
     package var leaderLastSeen: Moment?
 
     private enum CodingKeys: String, CodingKey { case observation, memory, steps, took, leaderLastSeen }
 
-    /// One answer of the rules; a settled one has nothing to learn.
+    /// One verdict and its result. The verdict that ends the cycle has no result.
     package struct Step: Sendable, Hashable, Codable {
         package var verdict: Verdict
         package var learned: Learned?
@@ -46,15 +46,15 @@ package struct TurnRecord: Sendable, Hashable, Codable {
     /// When the observation was complete.
     package var began: Moment { observation.now }
 
-    /// Wall time of a moment near this turn.
+    /// Converts a moment near this HA cycle to wall-clock time.
     package func wallTime(of moment: Moment) -> WallTime { observation.wallTime + (moment - observation.now) }
 
-    /// How the turn ended.
+    /// The verdict that ended the HA cycle.
     package var end: Verdict? { steps.last?.verdict }
 
     package var cluster: Cluster? { if case .cluster(let cluster) = observation.store { cluster } else { nil } }
 
-    /// Everything that was done but renewing the key.
+    /// The actions performed, except for renewing the leader lock.
     package var deeds: [Action] {
         steps.compactMap { step in
             if case .act(let action, _) = step.verdict.decision, action != .renewLeaderKey { action } else { nil }
@@ -62,20 +62,20 @@ package struct TurnRecord: Sendable, Hashable, Codable {
     }
 }
 
-/// What replaying a record has found.
+/// The first step at which a replay differs from the record.
 package struct ReplayDifference: Sendable, Hashable {
-    /// From 1.
+    /// The 1-based number of the step.
     package var step: Int
     package var then: Verdict
     package var now: Verdict
 }
 
 extension TurnRecord {
-    /// Feeds the record to the rules of today. Nil when they decide the same; a rule that only got another name is the
-    /// same rule.
+    /// Replays the record against the current rules. Returns nil if they make the same decisions, even if a rule has
+    /// been renamed.
     package func replay() -> ReplayDifference? { replay(Rules.tables) }
 
-    /// The same with other rules, for tests.
+    /// Replays the record against other rules, for tests.
     func replay(_ tables: [RuleTable]) -> ReplayDifference? {
         var turn = Turn(observation, memory)
         for (index, step) in steps.enumerated() {
@@ -90,7 +90,7 @@ extension TurnRecord {
 }
 
 extension Reason {
-    /// The same without what changes from turn to turn while nothing happens: seconds left, bytes behind, error texts.
+    /// The reason without values that change in every HA cycle, such as remaining seconds, lag and error messages.
     package var fingerprint: Reason {
         switch self {
         case .storeSilent(let failure): .storeSilent(failure.fingerprint)
@@ -113,7 +113,7 @@ extension StoreFailure {
 }
 
 extension Decision {
-    /// The reason for the agent's log; nil for a question.
+    /// The reason for the agent's log, or nil if the decision is a query.
     package var reason: Reason? {
         switch self {
         case .ask: nil
@@ -122,7 +122,7 @@ extension Decision {
     }
 }
 
-// MARK: fields that records of older versions lack
+// MARK: Defaults for fields that older records lack
 
 extension Memory: HasDefaults { package static var blank: Memory { Memory() } }
 extension ClusterSettings: HasDefaults { package static var blank: ClusterSettings { ClusterSettings() } }

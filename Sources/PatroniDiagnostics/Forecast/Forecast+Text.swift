@@ -1,11 +1,11 @@
-// A forecast in words, and as JSON.
+// Formats a forecast as text and as JSON.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
 extension Forecast {
-    /// Lines for people.
+    /// The forecast as human-readable lines.
     package var lines: [String] {
         var lines = [leadership, pause]
         if case .switchover = event, leaders == [formerLeader].compactMap({ $0 }) { lines = [] }
@@ -56,7 +56,7 @@ extension Forecast {
         }
     }
 
-    /// For programs.
+    /// The forecast in machine-readable form.
     package var json: JSONObject {
         var out: JSONObject = [
             "event": .string(event.text), "leader": formerLeader.map { .string($0.text) } ?? .null,
@@ -92,7 +92,7 @@ extension Forecast {
 }
 
 extension ClosedRange<Duration> {
-    /// `2 to 5 s`, `up to 16 s`: rounded so that the truth stays inside.
+    /// The range as text, such as `2 to 5 s` or `up to 16 s`. The bounds are rounded outwards.
     package var words: String {
         let most =
             upperBound <= .seconds(10) ? Self.tenths(upperBound, up: true) : "\(Self.seconds(upperBound, up: true))"

@@ -1,4 +1,5 @@
-// What an event would cost: the next leader, the members that can't lead, the time without writes, and what may be lost.
+// Predicts the effect of an event: the next leader, the ineligible members, the write downtime and the possible data
+// loss.
 
 import PatroniClusterModel
 import PatroniHA
@@ -7,36 +8,37 @@ import PatroniSupport
 package struct Forecast: Sendable, Hashable {
     package enum Writes: Sendable, Hashable {
         case goOn
-        /// Writes pause, then go on by themselves.
+        /// Writes pause for this long and then resume automatically.
         case pause(ClosedRange<Duration>)
-        /// Writes stop this long after the event, until an operator acts.
+        /// Writes stop this long after the event and do not resume until an operator intervenes.
         case stop(after: ClosedRange<Duration>)
     }
 
     package enum Loss: Sendable, Hashable {
         case nothing
-        /// WAL that the next leader has not received when the event happens: this much at the moment, and never more than the
-        /// cluster's own limit beyond what the leader last reported.
+        /// The WAL that the next leader has not received is lost. `now` is its current size, and `limit` is the most
+        /// that the settings allow beyond the leader's last reported LSN.
         case unsent(now: ByteCount, limit: ByteCount)
     }
 
     package var event: WhatIf
     package var formerLeader: MemberName?
-    /// Several: the first one to take the leader key leads.
+    /// The possible next leaders. If there are several, the first to acquire the leader lock wins.
     package var leaders: [MemberName]
-    /// Members that lead instead, if they have received more than the others when it happens.
+    /// The members that become the leader instead if they have received more WAL than the others at the time of the
+    /// event.
     package var leadersIfAhead: [MemberName] = []
-    /// The members that can't lead, with the reasons.
+    /// The members that cannot become the leader, with the reasons.
     package var others: [ElectionReport.Candidate] = []
     package var writes: Writes
     package var loss = Loss.nothing
-    /// How long clients that still reach the old primary can go on writing there. Those writes are lost.
+    /// How long clients that still reach the old primary can keep writing to it. Those writes are lost.
     package var orphaned: ClosedRange<Duration>?
-    /// How long writes still wait once the store is back.
+    /// How long writes remain unavailable after the DCS is back.
     package var recovery: ClosedRange<Duration>?
-    /// The members that could lead next if the leader died after the event.
+    /// The members that could be promoted if the leader failed after the event.
     package var successors: [MemberName]?
-    /// Why, and what else an operator ought to know.
+    /// Explanations and additional information for the operator.
     package var remarks: [String] = []
 
     init(_ event: WhatIf, from leader: MemberName?, leaders: [MemberName], writes: Writes) {
@@ -46,7 +48,7 @@ package struct Forecast: Sendable, Hashable {
         self.writes = writes
     }
 
-    /// The longest time without writes; nil: it doesn't end by itself.
+    /// The maximum write downtime, or nil if writes do not resume automatically.
     package var longestPause: Duration? {
         switch writes {
         case .goOn: .zero
@@ -56,7 +58,7 @@ package struct Forecast: Sendable, Hashable {
     }
 }
 
-/// The shortest and the longest of several.
+/// Accumulates the minimum and maximum of several durations.
 struct Spread {
     private(set) var range: ClosedRange<Duration>?
 
@@ -66,7 +68,8 @@ struct Spread {
 }
 
 extension LiveCluster {
-    /// Runs every member's rules on what the cluster would be then. Silent members count as dead: see ``hadAllAnswered``.
+    /// Predicts the effect of `event` by running every member's rules. Unreachable members are treated as down (see
+    /// ``assumingAllReachable``).
     package func forecast(_ event: WhatIf) -> Forecast {
         switch event {
         case .dies(let name) where name == leader: losesLeader(event, .dead)
@@ -77,10 +80,10 @@ extension LiveCluster {
         }
     }
 
-    /// Nothing that can still happen by itself takes longer.
+    /// An upper bound for the duration of any automatic recovery.
     private var patience: Duration { settings.ttl * 2 + settings.primaryRaceBackoff + .seconds(30) }
 
-    // MARK: the leader
+    // MARK: Leader failure
 
     private func losesLeader(_ event: WhatIf, _ link: Player.Link) -> Forecast {
         var (winners, ahead, pause, orphaned) = (Set<MemberName>(), Set<MemberName>(), Spread(), Spread())
@@ -124,7 +127,8 @@ extension LiveCluster {
         return rehearsal[member.name]?.obstacle ?? .other("doesn't take over")
     }
 
-    /// The winner of a race in synchronous mode has every acknowledged commit.
+    /// Returns the possible data loss. In synchronous mode there is none, because the winner of the race has every
+    /// acknowledged commit.
     private func loss(_ winners: Set<MemberName>) -> Forecast.Loss {
         if winners.isEmpty || settings.isSynchronous && !cluster.sync.isEmpty { return .nothing }
         let front = leader.flatMap { reports[$0]?.position } ?? cluster.status.position ?? .zero
@@ -144,7 +148,7 @@ extension LiveCluster {
         ]
     }
 
-    // MARK: a standby
+    // MARK: Replica failure
 
     private func losesStandby(_ event: WhatIf, _ name: MemberName) -> Forecast {
         var forecast = Forecast(event, from: leader, leaders: leader.map { [$0] } ?? [], writes: writes(without: name))
@@ -154,7 +158,7 @@ extension LiveCluster {
         return forecast
     }
 
-    /// Commits may wait for the lost standby.
+    /// Returns the effect on writes of losing a replica that commits might be waiting for.
     private func writes(without name: MemberName) -> Forecast.Writes {
         guard let leader else { return .stop(after: .zero ... .zero) }
         guard settings.isSynchronous, cluster.sync.hasStandby(name) else { return .goOn }
@@ -162,13 +166,14 @@ extension LiveCluster {
         if settings.isSynchronousModeStrict, rest.synchronousStandbys(of: leader).isEmpty {
             return .stop(after: .zero ... .zero)
         }
-        // With a quorum any other standby can confirm instead.
+        // With quorum commit, any other standby can confirm instead.
         if cluster.sync.quorum > 0 { return .goOn }
-        // A broken connection shows at once; a silent one after half a ttl. The leader looks every second.
+        // A closed connection is detected immediately, and a stalled one after half of `ttl`. The leader checks every
+        // second.
         return .pause(.zero...(ConfirmationProgress.patience(settings) + .seconds(1)))
     }
 
-    /// The standbys that the leader would choose among those that stream.
+    /// Returns the synchronous standbys that the leader would select from the streaming replicas.
     func synchronousStandbys(of leader: MemberName) -> [MemberName] {
         let streams = cluster.members.compactMap { member -> StandbyStream? in
             guard let report = reports[member.name], report.isStreaming, let position = report.position else {
@@ -185,7 +190,7 @@ extension LiveCluster {
             .init(me: leader, settings: settings, members: cluster.members, sync: cluster.sync, status: status))
     }
 
-    // MARK: the store
+    // MARK: DCS outage
 
     private func losesStore() -> Forecast {
         var (stop, recovery) = (Spread(), Spread())
@@ -194,11 +199,11 @@ extension LiveCluster {
             rehearsal.isStoreThere = false
             guard let time = rehearsal.run(for: patience * 2, until: { $0.stoppedWriting != nil }) else { continue }
             stop.add(time)
-            // Long enough for all members to settle without the store.
+            // Run long enough for all members to reach a steady state without the DCS.
             _ = rehearsal.run(for: patience, until: { _ in false })
             rehearsal.isStoreThere = true
             rehearsal.free()
-            // A request that was sent before may still be waiting for its answer.
+            // An earlier request might still be waiting for its response.
             let waiting = pace == .quick ? Duration.zero : settings.retryTimeout
             if let back = rehearsal.run(for: patience, until: { $0.writer != nil }) { recovery.add(back + waiting) }
         }
@@ -219,7 +224,7 @@ extension LiveCluster {
         return forecast
     }
 
-    // MARK: an operator's wish
+    // MARK: Switchover
 
     private func switchesOver(to candidate: MemberName?) -> Forecast {
         var (winners, pause) = (Set<MemberName>(), Spread())

@@ -1,10 +1,10 @@
-// The same cluster under another dynamic configuration.
+// Predicts the state of a cluster under a different dynamic configuration.
 
 import PatroniClusterModel
 import PatroniHA
 
 extension LiveCluster {
-    /// As it would be once all members have taken the settings over.
+    /// Returns the cluster as it would be after all members have applied `settings`.
     package func with(_ settings: ClusterSettings) -> LiveCluster {
         var copy = self
         copy.settings = settings
@@ -18,7 +18,7 @@ extension LiveCluster {
             copy.cluster.successors = TakeoverList(
                 of: leader, names, after: settings.takeoverSilence, version: KeyVersion(0))
         }
-        // Only members that run this program report guards, and only they take part in sealed failover.
+        // Only patroni-swift members report guards, and only they support sealed failover.
         for index in cluster.members.indices
         where cluster.members[index].guards != nil && (settings.isSynchronous || settings.sealsAlways) {
             copy.cluster.members[index].sealing = cluster.members[index].sealing ?? SealingNotice()
@@ -31,7 +31,7 @@ extension LiveCluster {
         return copy
     }
 
-    /// What members would do within their next turns that they don't do now, in their own words.
+    /// Returns the log lines for the jobs that members would start in their next HA cycles as a result of `settings`.
     package func reactions(to settings: ClusterSettings) -> [String] {
         let usual = Set(deeds)
         var other = self

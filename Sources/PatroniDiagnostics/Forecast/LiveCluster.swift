@@ -1,4 +1,4 @@
-// A cluster as it is at this moment: what the store says, and what its members say of themselves.
+// The current state of a cluster, combined from the DCS and the members' status pages.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -8,9 +8,9 @@ package struct LiveCluster: Sendable, Hashable {
     package var cluster: Cluster
     package var settings: ClusterSettings
     package var wallTime: WallTime
-    /// The reports of the members that have answered.
+    /// The reports of the members that responded.
     package var reports: [MemberName: MemberReport]
-    /// Some stores may let a leader key go before its `ttl` is over.
+    /// The minimum lifetime of the leader lock. Some DCS backends can expire it before `ttl`.
     package var shortestLease: Duration
 
     package init(
@@ -26,10 +26,11 @@ package struct LiveCluster: Sendable, Hashable {
 
     package var leader: MemberName? { cluster.leaderName }
 
-    /// Members that have not answered; they may live or not.
+    /// The members that did not respond. They might or might not be running.
     package var silent: [MemberName] { cluster.members.map(\.name).filter { reports[$0] == nil } }
 
-    /// The same cluster, with the store's data for silent members: only the link from here to them may be broken.
+    /// The cluster with DCS data substituted for the unreachable members, for the case that only the observer's
+    /// connection to them is broken.
     package var hadAllAnswered: LiveCluster {
         var copy = self
         for member in cluster.members where reports[member.name] == nil {
@@ -50,14 +51,14 @@ package struct LiveCluster: Sendable, Hashable {
     }
 }
 
-/// What a member says of its PostgreSQL.
+/// The PostgreSQL status that a member reports.
 package struct MemberReport: Sendable, Hashable {
     package enum Server: Sendable, Hashable {
         case primary(LSN)
         case standby(LSN, isStreaming: Bool)
         case starting
         case stopped
-        /// The data directory is being filled.
+        /// The data directory is being initialized or cloned.
         case withoutData
     }
 
@@ -73,7 +74,7 @@ package struct MemberReport: Sendable, Hashable {
         self.hasWatchdogFailed = hasWatchdogFailed
     }
 
-    /// Reads `GET /patroni`; nil when that is no status page.
+    /// Parses the response of `GET /patroni`. Returns nil if it is not a status page.
     package init?(statusPage page: JSON) {
         guard let answer = PeerAnswer(statusPage: page), let state = page["state"]?.string else { return nil }
         let isStreaming = page["replication_state"]?.string == "streaming"
@@ -85,7 +86,7 @@ package struct MemberReport: Sendable, Hashable {
         for (slot, problem) in page["slot_problems"]?.object?.pairs ?? [] { slotProblems[slot] = problem.string }
     }
 
-    /// From the member's key in the store, which is up to a loop old.
+    /// Builds the report from the member key in the DCS, which can be up to one HA cycle old.
     init(_ member: Member) {
         let isPrimary = member.role == .primary
         self.init(

@@ -1,11 +1,11 @@
-// One member in a rehearsal: the memory that the real rules use, and a simple model of its PostgreSQL.
+// One member in a what-if simulation: the state that the real rules use, and a simple model of its PostgreSQL.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
 struct Player {
-    /// Whether the member lives, and reaches the store and the others.
+    /// Whether the member is running and can reach the DCS and the other members.
     enum Link { case whole, cutOff, dead }
 
     let name: MemberName
@@ -20,20 +20,21 @@ struct Player {
     var lastClusterWithLeader: Cluster?
     var link = Link.whole
     var nextTurn: Moment
-    /// What it hears of the leader.
+    /// Tracks the leader's heartbeats.
     var silence = LeaderSilence()
-    /// The leader that the member missed when it was last checked.
+    /// The leader that the member considered unreachable at the last check.
     var missed: MemberName?
     var seal: Seal?
-    /// Its promotion's terms, where they were settled together with the leader key.
+    /// The synchronous replication terms for its promotion, if they were fixed when it took the leader lock.
     var terms: Promotion.Terms?
-    /// From when on a commit gets through; nil: never, as no standby confirms it.
+    /// The time from which commits succeed, or nil if they never do because no standby confirms them.
     var commitsFrom: Moment? = Moment(nanoseconds: 0)
-    /// The reason that the member's last turn ended with.
+    /// The reason with which the member's last HA cycle ended.
     var reason: Reason?
-    /// What kept the member from leading in its last turn.
+    /// Why the member was not promoted in its last HA cycle.
     var obstacle: Obstacle?
-    /// PostgreSQL ran at the beginning. A server that did not is not counted on: its start may fail or take long.
+    /// Whether PostgreSQL was running when the simulation began. Other servers are assumed to stay down, because their
+    /// start might fail or take long.
     let isSound: Bool
 
     init(_ member: Member, _ report: MemberReport?, _ identifier: SystemIdentifier?, at now: Moment) {
@@ -78,7 +79,7 @@ struct Player {
         server = .running(running)
     }
 
-    /// The member's answer when others ask for its status.
+    /// The status that the member returns to other members.
     var answer: PeerAnswer? {
         guard isThere, let running = server.running else { return nil }
         return PeerAnswer(
@@ -86,7 +87,7 @@ struct Player {
             hasWatchdogFailed: watchdogProblem != nil, isReceiving: running.isStreaming)
     }
 
-    /// Any PostgreSQL version that sealed failover works with.
+    /// An arbitrary PostgreSQL version that supports sealed failover.
     fileprivate static let version = 150_000
 }
 

@@ -1,10 +1,11 @@
-// Could the cluster lose any one member, at a price that its operators accept?
+// Checks whether the cluster can tolerate the failure of any single member within acceptable downtime and data loss.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// What the loss of one member may cost. Nil: whatever the cluster's own settings allow, as long as it heals by itself.
+/// The acceptable cost of losing one member. A nil limit accepts whatever the cluster's settings allow, provided that
+/// the cluster recovers automatically.
 package struct Allowance: Sendable, Hashable {
     package var downtime: Duration?
     package var loss: ByteCount?
@@ -19,17 +20,17 @@ package struct Readiness: Sendable, Hashable {
     package enum Verdict: String, Sendable {
         case ready
         case notReady = "not ready"
-        /// The answer depends on a member that can't be asked.
+        /// The result depends on a member that is unreachable.
         case unknown
     }
 
-    /// A price that is too high, and how to lower it.
+    /// A violation of the budget, with advice on how to fix it.
     package struct Problem: Sendable, Hashable {
         package var text: String
         package var advice: String
     }
 
-    /// What the loss of one member would mean.
+    /// The consequences of losing one member.
     package struct Finding: Sendable, Hashable {
         package var member: MemberName
         package var forecast: Forecast
@@ -39,9 +40,9 @@ package struct Readiness: Sendable, Hashable {
 
     package var findings: [Finding]
     package var silent: [MemberName]
-    /// What is wrong already.
+    /// A problem that exists even without another failure.
     package var trouble: Problem?
-    /// Slots that are missing or unusable on a member: their consumers could not continue there.
+    /// The slots that are missing or unusable on a member, so that their consumers could not continue there.
     package var slots: [Problem] = []
     package var verdict: Verdict
 
@@ -67,7 +68,7 @@ package struct Readiness: Sendable, Hashable {
         }
     }
 
-    /// Whether the cluster works at this moment counts before what the loss of a member would mean.
+    /// Applies the cluster's current health, which takes precedence over the forecasts.
     package mutating func heed(_ headline: Headline) {
         switch headline.level {
         case .good, .warning: return
@@ -77,7 +78,7 @@ package struct Readiness: Sendable, Hashable {
         trouble = Problem(headline)
     }
 
-    /// The store can't be read: the members' own answers are all there is.
+    /// Creates the result for an unreachable DCS, based only on the members' responses.
     package init(withoutStore headline: Headline) {
         (findings, silent, verdict) = ([], [], .unknown)
         trouble = Problem(headline)

@@ -1,4 +1,4 @@
-// What the rules ask for and order in a rehearsal, and what comes of it.
+// Simulates the queries, actions and jobs that the rules request in a what-if simulation.
 
 import PatroniClusterModel
 import PatroniHA
@@ -91,7 +91,7 @@ extension Rehearsal {
         return .held(for: settings.ttl)
     }
 
-    /// `/sync` names the new leader and the standbys that have sealed.
+    /// Writes the new leader and the sealed standbys to `/sync`.
     private mutating func takeSync(_ index: Int) {
         let me = players[index].name
         let terms = Promotion.Terms(
@@ -106,7 +106,7 @@ extension Rehearsal {
         if isStoreThere, players[index].isThere, store.leader?.name == players[index].name { free(after: pace.turn) }
     }
 
-    // MARK: long tasks
+    // MARK: Jobs
 
     private mutating func begin(_ job: Job, _ index: Int) {
         players[index].job = JobUnderway(job: job, since: now)
@@ -114,7 +114,7 @@ extension Rehearsal {
             switch job {
             case .promote: now + pace.promotion
             case .demote, .start, .restart, .follow, .checkDivergence: players[index].isSound ? now + pace.stop : nil
-            // Copying and rewinding may take very long; a rehearsal never ends them.
+            // Cloning and rewinding can take very long, so they never finish in a simulation.
             default: nil
             }
     }
@@ -146,7 +146,7 @@ extension Rehearsal {
         return .succeeded
     }
 
-    /// The first commits wait for the standbys that `/sync` promises.
+    /// Determines when the first commit succeeds, given the standbys that `/sync` requires.
     private mutating func beginSynchronous(_ index: Int) {
         let me = players[index].name
         let terms =
@@ -166,7 +166,8 @@ extension Rehearsal {
         if confirming >= needed {
             players[index].commitsFrom = now + pace.following
         } else {
-            // The leader soon waits only for connected standbys; in strict mode it must wait for at least one.
+            // The leader soon stops waiting for disconnected standbys, but in strict mode it must wait for at least
+            // one.
             let patience = pace == .quick ? Duration.zero : settings.loopWait
             players[index].commitsFrom =
                 settings.isSynchronousModeStrict ? nil : now + patience + pace.following
@@ -177,7 +178,7 @@ extension Rehearsal {
         let position = players[index].position
         players[index].server = .stopped
         stoppedWriting = now
-        // Streaming standbys have everything before the key is released.
+        // Streaming replicas receive all WAL before the leader lock is released.
         if case .graceful = demotion {
             for other in players.indices where players[other].server.running?.isStreaming == true {
                 players[other].run(asPrimary: false, at: position, on: players[other].server.running?.timeline)

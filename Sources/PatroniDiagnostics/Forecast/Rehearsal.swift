@@ -1,32 +1,34 @@
-// What the members would do, by their own rules, in made-up time.
+// Simulates a cluster in virtual time, using the members' real rules.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// Every member decides by ``Turn``, as the agents do. The store and the servers are simple models, and time jumps from one
-/// event to the next. So a forecast always agrees with the rules.
+/// Runs each member's HA cycle exactly as an agent does, so a forecast always agrees with the rules. The DCS and the
+/// servers are simple models, and time jumps from one event to the next.
 struct Rehearsal {
-    /// What the rules don't say: how fast everything else goes. The truth lies between the two.
+    /// The assumed durations of everything outside the rules. Real durations lie between the two cases.
     enum Pace: CaseIterable {
         case quick, slow
 
-        /// How long members take to notice that the leader key is free, and to ask the others: a dead one is waited for.
+        /// How long members take to detect a free leader lock and query the others, including waiting for a dead
+        /// member.
         var notice: Duration { self == .quick ? .milliseconds(10) : .seconds(2) }
-        /// How late the store removes an expired key.
+        /// How late the DCS removes an expired key.
         var delay: Duration { self == .quick ? .zero : .seconds(1) }
         var promotion: Duration { self == .quick ? .milliseconds(100) : .seconds(2) }
         var stop: Duration { self == .quick ? .milliseconds(50) : .seconds(3) }
-        /// Until a standby streams from its new leader: a receiver that was refused sleeps for five seconds.
+        /// How long a replica takes to stream from a new leader. A rejected WAL receiver waits five seconds before it
+        /// retries.
         var following: Duration { self == .quick ? .milliseconds(50) : .seconds(5) }
-        /// Between two turns, however much they hurry: each writes to the store.
+        /// The minimum interval between two HA cycles, because each one writes to the DCS.
         var turn: Duration { self == .quick ? .milliseconds(10) : .milliseconds(300) }
     }
 
     let settings: ClusterSettings
     let pace: Pace
     let beginning = Moment(nanoseconds: 1_000_000_000_000_000)
-    /// The member that learns of every event first.
+    /// The member that observes every event first.
     private let first: MemberName?
     private let wallTime: WallTime
     private let failsafe: FailsafeMap
@@ -41,7 +43,7 @@ struct Rehearsal {
     var stoppedWriting: Moment?
     /// Why an operator's request was refused.
     private(set) var refusal: Reason?
-    /// The tasks that members began, with their reasons.
+    /// The jobs that members started, with their reasons.
     private(set) var deeds: [Deed] = []
 
     struct Deed: Hashable {
@@ -50,7 +52,7 @@ struct Rehearsal {
         var reason: Reason
     }
 
-    /// `isAhead`: the first one has received a little more than the others when it happens.
+    /// If `isAhead` is true, the member `first` has received slightly more WAL than the others.
     init(_ live: LiveCluster, _ pace: Pace, first: MemberName? = nil, isAhead: Bool = false) {
         settings = live.settings
         self.pace = pace
@@ -71,7 +73,7 @@ struct Rehearsal {
         settle(live)
     }
 
-    /// The positions of streaming standbys move while the cluster is being read.
+    /// Aligns a streaming replica with the most advanced one, because their LSNs were read at different times.
     private mutating func advance(_ name: MemberName, _ isAhead: Bool) {
         let front = players.filter { !$0.server.isPrimary }.map(\.position).max() ?? .zero
         for index in players.indices where players[index].name == name {
@@ -83,7 +85,8 @@ struct Rehearsal {
         }
     }
 
-    /// The leader has renewed its key just now, or is about to.
+    /// Sets up the lease. The leader is about to renew its lock in the quick case, and has just renewed it in the slow
+    /// case.
     private mutating func settle(_ live: LiveCluster) {
         let left = pace == .quick ? max(live.shortestLease - settings.loopWait, .seconds(1)) : settings.ttl
         keyEnds = now + left + pace.delay
@@ -104,10 +107,10 @@ struct Rehearsal {
 
     subscript(name: MemberName?) -> Player? { players.first { $0.name == name } }
 
-    /// The primary whose commits get through.
+    /// The primary, if its commits succeed.
     var writer: MemberName? { primary.flatMap { self[$0]?.commitsFrom.map { $0 <= now } == true ? $0 : nil } }
 
-    /// The leader, if its PostgreSQL is a primary; a standby cluster's leader need not be one.
+    /// The leader, if its PostgreSQL is a primary or the cluster is a standby cluster.
     var primary: MemberName? {
         players.first { player in
             player.isThere && store.leader?.name == player.name
@@ -116,9 +119,9 @@ struct Rehearsal {
         }?.name
     }
 
-    // MARK: time
+    // MARK: Virtual time
 
-    /// Runs until `isDone`, and returns how long that took; nil: it doesn't happen within `limit`.
+    /// Runs until `isDone` is true and returns the elapsed time. Returns nil if that does not happen within `limit`.
     mutating func run(for limit: Duration, until isDone: (Rehearsal) -> Bool) -> Duration? {
         let began = now
         var steps = 0
@@ -151,7 +154,7 @@ struct Rehearsal {
         }
     }
 
-    /// The leader key is free, and all members that can see it take their next turn early.
+    /// Removes the leader lock and schedules an early HA cycle on all connected members.
     mutating func free(after notice: Duration? = nil) {
         store.leader = nil
         wake(after: notice ?? pace.notice)
@@ -160,12 +163,12 @@ struct Rehearsal {
     mutating func wake(after notice: Duration) {
         for index in players.indices where players[index].isThere {
             let own = players[index].name == first ? Duration.zero : .milliseconds(400)
-            // This replaces the regular turn, with which another member might come before `first`.
+            // This replaces the regular HA cycle, in which another member might run before `first`.
             players[index].nextTurn = now + notice + own
         }
     }
 
-    /// Sealed failover: does this member still hear the leader?
+    /// Updates whether the member can still reach the leader, for sealed failover.
     private mutating func listen(_ index: Int) {
         guard let leader = players[index].silence.leader, players[index].lease.claim == .none else { return }
         let isHeard = players[index].isThere && self[leader]?.isThere == true
@@ -174,13 +177,13 @@ struct Rehearsal {
             players[index].silence.learn(isServerAlive: false, at: now)
         }
         let missed = players[index].silence.missed(at: now)
-        // Of equal successors the quickest one wins; with `/sync` the rules choose.
+        // Among equal successors the fastest one wins. With `/sync`, the rules choose.
         let isSlower = list.key == .successors && players[index].name != first
         if missed != players[index].missed { players[index].nextTurn = now + (isSlower ? .seconds(1) : .zero) }
         players[index].missed = missed
     }
 
-    // MARK: turns
+    // MARK: HA cycles
 
     func observation(_ index: Int) -> Observation {
         let player = players[index]

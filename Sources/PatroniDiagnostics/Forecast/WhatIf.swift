@@ -1,14 +1,14 @@
-// The questions that an operator can ask about the future.
+// The hypothetical events that an operator can request a forecast for.
 
 import PatroniClusterModel
 
 package enum WhatIf: Sendable, Hashable {
-    /// The machine is gone, agent and PostgreSQL with it.
+    /// The member's host fails, including its agent and PostgreSQL.
     case dies(MemberName)
-    /// The member runs, and reaches neither the store nor the others.
+    /// The member keeps running but can reach neither the DCS nor the other members.
     case isCutOff(MemberName)
     case storeIsGone
-    /// Nil: to the best candidate.
+    /// A switchover to the given member, or to the best candidate if it is nil.
     case switchover(to: MemberName?)
 
     package var text: String {

@@ -1,11 +1,12 @@
-// Finds what operators should hear of, and reports it once.
+// Detects events that operators should be notified of, and reports each one once.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// All members watch, and only the leader reports. So a new leader knows what its predecessor has reported. An agent that has
-/// just started knows nothing, and reports lasting problems once more when it leads.
+/// Every member runs this monitor, but only the leader sends notifications. A new leader therefore does not repeat what
+/// its predecessor reported. A newly started agent has no such state, so it reports ongoing problems again when it
+/// becomes the leader.
 package struct ClusterWatch: Sendable, Hashable {
     private struct Trouble: Sendable, Hashable {
         var since: Moment
@@ -16,15 +17,17 @@ package struct ClusterWatch: Sendable, Hashable {
     private var members: Set<MemberName> = []
     private var troubled: [MemberName: Trouble] = [:]
     private var alone: Trouble?
-    /// The leader's writes. Only the leader itself looks at them.
+    /// Set while writes on the leader are blocked. Only the leader itself checks this.
     private var blocked: Trouble?
 
     package init() {}
 
-    /// How long a problem has to last: a restart, a switchover or a lost packet is no reason to wake an operator.
+    /// How long a problem must last before it is reported, so that a restart, a switchover or a lost packet does not
+    /// alert an operator.
     package static func patience(_ settings: ClusterSettings) -> Duration { settings.ttl * 2 }
 
-    /// What is new since the last look. In maintenance mode an operator is there already.
+    /// Returns the notifications for changes since the last check. Problems are not reported in maintenance mode,
+    /// because an operator is already involved.
     package mutating func look(at cluster: Cluster, _ settings: ClusterSettings, at now: Moment) -> [Notice] {
         guard let leading = cluster.leaderMember, !cluster.isUnlocked,
             leading.role == .primary || leading.role == .standbyLeader
@@ -51,14 +54,14 @@ package struct ClusterWatch: Sendable, Hashable {
         return notices
     }
 
-    /// Writes don't get through, so the next look at them should not be far off.
+    /// Whether writes are blocked, in which case they should be probed again soon.
     package var seesBlockedWrites: Bool { blocked != nil }
 
-    /// What is new since the leader last looked at its writes.
+    /// Returns the notifications for changes since the leader's last write probe.
     package mutating func look(
         at writes: WriteReport, of leader: MemberName, _ settings: ClusterSettings, at now: Moment
     ) -> [Notice] {
-        // Not knowing is neither.
+        // An unknown result neither starts nor ends a problem.
         guard !settings.isPaused, let isBlocked = writes.isBlocked else { return [] }
         guard isBlocked else {
             defer { blocked = nil }
@@ -90,7 +93,7 @@ package struct ClusterWatch: Sendable, Hashable {
     private mutating func noteSuccessors(
         of leader: MemberName, _ cluster: Cluster, _ settings: ClusterSettings, at now: Moment, _ patience: Duration
     ) -> [Notice] {
-        // A leader that has always been alone never had a successor.
+        // A single-member cluster never had redundancy to lose.
         if members.count < 2 { return [] }
         let candidacy = Candidacy(cluster, settings)
         let isReplaceable = cluster.members.contains { member in
@@ -109,7 +112,7 @@ package struct ClusterWatch: Sendable, Hashable {
         return [Notice(.redundancyLost, leader, "no standby could replace \(leader) if it failed")]
     }
 
-    /// Nil: the member follows, or is on the way to.
+    /// Returns the member's problem, or nil if it is replicating or still being created.
     private static func problem(_ name: MemberName, _ cluster: Cluster) -> String? {
         guard let member = cluster.member(name) else { return "is gone" }
         switch member.state {

@@ -1,4 +1,4 @@
-// Events that an operator should hear of, even if the cluster handles them itself.
+// Events that operators are notified of, even if the cluster handles them automatically.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -11,19 +11,19 @@ package struct Notice: Sendable, Hashable {
         case redundancyRestored = "redundancy_restored"
         case memberCannotFollow = "member_cannot_follow"
         case memberFollowsAgain = "member_follows_again"
-        /// A new client's write does not get through on the leader.
+        /// Writes from new clients fail on the leader.
         case writesBlocked = "writes_blocked"
         case writesWorkAgain = "writes_work_again"
-        /// A former leader had transactions that the cluster lacks. Known when it comes back.
+        /// A former leader had transactions that the cluster lacks. This is detected when it rejoins.
         case transactionsLost = "transactions_lost"
     }
 
     package var event: Event
     /// The member that the notice is about.
     package var member: MemberName
-    /// One sentence without its full stop.
+    /// A one-sentence message without a full stop.
     package var text: String
-    /// How it came to this, line by line.
+    /// The events that led to this, one per line.
     package var why: [String] = []
 
     package init(_ event: Event, _ member: MemberName, _ text: String) {
@@ -34,7 +34,7 @@ package struct Notice: Sendable, Hashable {
 
     package func json(scope: String, from sender: MemberName, at time: WallTime) -> JSONObject {
         [
-            // The only field that chat programs know.
+            // Chat services read only the `text` field.
             "text": .string("\(scope): \(text)"), "event": .string(event.rawValue), "cluster": .string(scope),
             "member": .string(member.text), "from": .string(sender.text), "at": .string(time.iso8601()),
             "why": .array(why.map(JSON.string)),

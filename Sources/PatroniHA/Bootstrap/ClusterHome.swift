@@ -1,30 +1,31 @@
-// Does the cluster of this data live elsewhere? Asked before a member creates a cluster, or leads one that seems empty.
+// Detects a cluster that already exists at another DCS location. The check runs before a member bootstraps a cluster or
+// becomes the leader of one that looks empty.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// A place other than the configured one in which the cluster may have its keys.
+/// A DCS location, other than the configured one, that might contain the cluster's keys.
 package struct OtherPlace: Sendable, Hashable {
-    /// How this place differs from the configured one.
+    /// How this location differs from the configured one.
     package enum Kind: Sendable, Hashable {
-        /// The same store, without the Citus group that the configuration names now.
+        /// The same DCS, without the configured Citus group.
         case withoutGroup
-        /// The same store, in a Citus group, while the configuration names none.
+        /// The same DCS, in a Citus group, although none is configured.
         case group(Int)
         /// Kubernetes, with the other value of `kubernetes.use_endpoints`.
         case otherObjects
-        /// Another section of the configuration.
+        /// Another DCS section of the configuration.
         case store(String, inUse: String)
     }
 
     package enum Finding: Sendable, Hashable {
         case cluster(Cluster)
-        /// The place gave no answer; the cluster may be there or not.
+        /// The location is unreachable, so it might or might not contain the cluster.
         case silent(StoreFailure)
     }
 
     package var kind: Kind
-    /// The place's name in messages.
+    /// The name of the location in messages.
     package var name: String
     package var finding: Finding
 
@@ -35,23 +36,25 @@ package struct OtherPlace: Sendable, Hashable {
     }
 }
 
-/// Where the cluster is that this member's data belong to. Members that use different leader keys would each have a primary.
+/// The location of the cluster that this member's data belongs to. Members that use different leader keys would each
+/// elect a primary.
 package enum ClusterHome: Sendable, Hashable {
-    /// No other place holds the cluster.
+    /// No other location contains the cluster.
     case here
-    /// The keys are still in another place, and an operator moves the cluster here in maintenance mode.
+    /// The keys are still at another location, and an operator is moving the cluster here in maintenance mode.
     case moved(from: OtherPlace)
     case elsewhere(OtherPlace)
-    /// A place could not be asked.
+    /// A location could not be queried.
     case unknown(OtherPlace, StoreFailure)
 
-    /// A cluster that has an identity or a leader needs no check.
+    /// Whether the check is necessary. It is skipped if the cluster has an `initialize` key or a leader.
     package static func isInQuestion(_ cluster: Cluster) -> Bool {
         cluster.initialize == .absent && cluster.isUnlocked
     }
 
-    /// `places`: all others, with their answers. Maintenance mode promotes no member, so an operator can move a cluster in it.
-    /// The cluster still lives in a place that other members use.
+    /// Locates the cluster, given the results from all other locations. An operator can move a cluster in maintenance
+    /// mode, because no member is promoted then. A location that other members still use remains the cluster's
+    /// location.
     package static func find(_ directory: DataDirectory, _ places: [OtherPlace], me: MemberName) -> ClusterHome {
         var home = ClusterHome.here
         for place in places {
@@ -68,17 +71,19 @@ package enum ClusterHome: Sendable, Hashable {
         return home
     }
 
-    /// Data name their cluster by the system identifier. A member without data would create a second cluster of the same name.
+    /// Whether this member belongs to `cluster`. Existing data is matched by system identifier. A member without data
+    /// matches any initialized cluster, because it would otherwise create a second one with the same name.
     private static func isOfOurs(_ cluster: Cluster, _ directory: DataDirectory) -> Bool {
         switch directory {
         case .holds(let control): cluster.initialize.identifier == control.systemIdentifier
         case .empty: cluster.initialize != .absent
-        // Files that can't be read neither create nor lead a cluster.
+        // A member with unreadable data neither bootstraps a cluster nor becomes its leader.
         case .inaccessible, .unreadable: false
         }
     }
 
-    /// When every member has lost its data, they would wait for each other for ever. `name`: what `patronictl` calls the cluster.
+    /// Returns a message if all members have lost their data, in which case they would wait for each other forever.
+    /// `name` is the cluster's name in `patronictl`.
     package static func lostData(_ cluster: Cluster, name: String, me: MemberName) -> String? {
         guard case .done(let identifier) = cluster.initialize, cluster.isUnlocked,
             cluster.members.allSatisfy({ $0.name == me || $0.role == .uninitialized || $0.role == nil })
@@ -90,7 +95,8 @@ package enum ClusterHome: Sendable, Hashable {
 }
 
 extension ClusterHome {
-    /// The message for the operator; nil where there is nothing to say. `here`: the configured place.
+    /// Returns the message for the operator, or nil if there is nothing to report. `here` describes the configured
+    /// location.
     package func text(_ directory: DataDirectory, here: String) -> String? {
         switch self {
         case .here: return nil

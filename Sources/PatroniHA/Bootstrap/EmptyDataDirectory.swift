@@ -1,4 +1,4 @@
-// There is no database on this member yet, or none that can be read.
+// Rules for a member whose data directory is empty or unreadable.
 
 import PatroniClusterModel
 
@@ -69,7 +69,7 @@ enum EmptyDataDirectory {
                 guard let leader = now.cluster?.leaderMember, leader.name != now.me, leader.connectionURL != nil else {
                     return nil
                 }
-                // Where the last attempt failed, the leader itself is the better source.
+                // After a failed attempt, clone from the leader itself.
                 let source =
                     now.memory.cloneFailure == nil ? cloneSource(now, leader: leader.name) : .leader(leader.name)
                 return .act(.begin(.clone(from: source)), because: .cloning(source))
@@ -91,8 +91,8 @@ enum EmptyDataDirectory {
 }
 
 extension Cluster {
-    /// Where `me` copies from: a running replica tagged `clonefrom` spares the leader (HA-064, HA-342). The first by name, so
-    /// that the choice can be repeated.
+    /// Returns the clone source for `me`. A running replica tagged `clonefrom` is preferred, to reduce load on the
+    /// leader (HA-064, HA-342). The first one by name is used, so that the choice is deterministic.
     package func cloneSource(for me: MemberName, leader: MemberName) -> CloneSource {
         let replica = members.first {
             $0.tags.isCloneSource && $0.isRunning && $0.connectionURL != nil && $0.name != me && $0.name != leader

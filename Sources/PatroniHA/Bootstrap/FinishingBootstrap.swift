@@ -1,4 +1,4 @@
-// This member has created the database of a new cluster, or has failed to (HA-026).
+// Rules for a member whose bootstrap of a new cluster has succeeded or failed (HA-026).
 
 import PatroniClusterModel
 

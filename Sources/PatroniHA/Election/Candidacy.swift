@@ -1,9 +1,10 @@
-// Which members may lead next, and what prevents the others: one answer for rules, handovers, REST and explanations.
+// Determines which members are eligible for promotion. The rules, handovers, the REST API and explanations all share
+// this logic.
 
 import PatroniClusterModel
 
-/// A member's chances, by the store and by its own status. Positions among the members are compared in the race
-/// itself (``RaceComparison``).
+/// Checks a member's eligibility using the DCS and the member's own status. ``RaceComparison`` compares the members'
+/// LSNs during the leader race.
 package struct Candidacy: Sendable {
     private let cluster: Cluster?
     private let settings: ClusterSettings
@@ -13,40 +14,43 @@ package struct Candidacy: Sendable {
         self.settings = settings
     }
 
-    // MARK: without asking
+    // MARK: Checks based on the DCS
 
-    /// `chosen`: the candidate that an operator named.
+    /// Returns why the member cannot be promoted, or nil. `chosen` is the candidate that an operator specified.
     package func obstacle(for name: MemberName, _ tags: Tags, chosen: MemberName? = nil) -> Obstacle? {
         if !tags.mayLead { return .notAllowed }
         if let chosen, chosen != name { return .notChosen(chosen) }
         return isOutsideSync(name) && !isManualFailover(to: name) ? .notSynchronous : nil
     }
 
-    /// `/sync` names a leader, and this member neither as leader nor as standby: it may lack commits (HA-093).
+    /// Whether `/sync` is set but lists the member neither as leader nor as standby. Such a member might be missing
+    /// commits (HA-093).
     func isOutsideSync(_ name: MemberName) -> Bool {
         guard settings.isSynchronous, let sync = cluster?.sync, !sync.isEmpty else { return false }
         return !sync.contains(name)
     }
 
-    /// A primary without the store would go on without asking this member, so it never leads (HA-092).
+    /// Whether the failsafe map omits the member. A primary in failsafe mode would not contact it, so it is never
+    /// promoted (HA-092).
     package func isOutsideFailsafe(_ name: MemberName) -> Bool {
         guard settings.isFailsafeModeEnabled, let map = cluster?.failsafe else { return false }
         return !map.isEmpty && map[name] == nil
     }
 
-    /// A new primary writes itself into `/sync` first. So no other member has led since this one did.
+    /// Whether the member was the most recent leader. This is reliable because a new primary first writes its name to
+    /// `/sync`.
     func hasLedLast(_ name: MemberName) -> Bool {
         settings.isSynchronous && cluster?.sync.leader?.matches(name) == true
     }
 
-    /// An operator may choose any member for a manual failover, whatever gets lost (HA-111).
+    /// Whether an operator chose the member for a manual failover, which is allowed even if data is lost (HA-111).
     func isManualFailover(to name: MemberName) -> Bool {
         cluster?.failover?.isSwitchover == false && cluster?.failover?.candidate == name
     }
 
-    // MARK: by its own words
+    // MARK: Checks based on the member's status
 
-    /// What prevents the member from leading however long one waits.
+    /// Returns an obstacle to promotion that does not resolve itself over time.
     package func lastingObstacle(for peer: PeerStatus) -> Obstacle? {
         guard let answer = peer.answer else { return .unreachable }
         if !(cluster?.member(peer.name)?.tags ?? answer.tags).mayLead { return .notAllowed }
@@ -54,7 +58,7 @@ package struct Candidacy: Sendable {
         return isOutsideFailsafe(peer.name) ? .notInFailsafeMap : nil
     }
 
-    /// Why the member could not take over now; nil when it could (HA-111).
+    /// Returns why the member cannot be promoted now, or nil if it can (HA-111).
     package func obstacle(for peer: PeerStatus) -> Obstacle? {
         if let obstacle = lastingObstacle(for: peer) { return obstacle }
         guard let position = peer.answer?.position else { return .notRunning }
@@ -63,7 +67,7 @@ package struct Candidacy: Sendable {
         return obstacle(on: peer.answer?.timeline)
     }
 
-    /// A leader has recorded this timeline; where `check_timeline` is on, no member on an older one may lead after it.
+    /// If `check_timeline` is on, rejects a member whose timeline is older than the one that the last leader recorded.
     func obstacle(on timeline: Timeline?) -> Obstacle? {
         guard settings.checkTimeline, !settings.isStandbyCluster, let recorded = cluster?.timeline else { return nil }
         guard let timeline else { return .unknownTimeline }

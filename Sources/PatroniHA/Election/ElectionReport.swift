@@ -1,12 +1,12 @@
-// No member leads: what keeps each one from leading, as one of them sees it.
+// Explains why a cluster has no leader, from the point of view of one member.
 
 import PatroniClusterModel
 
-/// All members that could lead, with what prevents them.
+/// Lists all members with the reason why each one is not being promoted.
 package struct ElectionReport: Sendable, Hashable, Codable {
     package struct Candidate: Sendable, Hashable, Codable {
         package var name: MemberName
-        /// Nil: nothing prevents the member from taking the leader key.
+        /// The reason why the member cannot acquire the leader lock, or nil if there is none.
         package var obstacle: Obstacle?
 
         private enum CodingKeys: String, CodingKey { case name, obstacle }
@@ -21,7 +21,7 @@ package struct ElectionReport: Sendable, Hashable, Codable {
 
     package var me: MemberName
     package var formerLeader: MemberName?
-    /// Sorted by name, this member among them.
+    /// All members including this one, sorted by name.
     package var candidates: [Candidate]
 
     private enum CodingKeys: String, CodingKey { case me, formerLeader, candidates }
@@ -40,15 +40,15 @@ package struct ElectionReport: Sendable, Hashable, Codable {
             + candidates.map { $0.name == me ? "\($0.text) (this member)" : $0.text }.joined(separator: "; ")
     }
 
-    /// Without numbers that change while nothing happens.
+    /// The report without changing numbers, so that two reports of the same situation compare equal.
     package var fingerprint: [MemberName: String] {
         Dictionary(candidates.map { ($0.name, $0.obstacle?.word ?? "") }, uniquingKeysWith: { first, _ in first })
     }
 }
 
 extension ElectionReport {
-    /// Nil when a member leads or is about to: then there is nothing to explain. Before the cluster exists there is no member
-    /// to promote.
+    /// Returns nil if there is nothing to explain: the cluster has a leader, is about to have one, or has not been
+    /// bootstrapped yet.
     package init?(_ now: Situation, end: Reason, peers: [PeerStatus]? = nil) {
         guard let cluster = now.cluster, cluster.isUnlocked, case .done = cluster.initialize,
             now.facts.acquisition != .held, end != .leavesFormerLeader
@@ -64,7 +64,8 @@ extension ElectionReport {
 }
 
 extension Situation {
-    /// Members of the current view and of the last one with a leader, asked or not.
+    /// The other members of the current cluster and of the last cluster that had a leader, whether or not they were
+    /// queried.
     fileprivate var everybodyElse: [Member] {
         var known: [MemberName: Member] = [:]
         for member in (observation.lastClusterWithLeader?.members ?? []) + (cluster?.members ?? [])
@@ -72,7 +73,7 @@ extension Situation {
         return known.values.sorted { $0.name < $1.name }
     }
 
-    /// What would keep `member` from leading, by its own rules, as far as it can be seen from here.
+    /// Infers, from the locally available information, why the rules on `member` would not promote it.
     func obstacle(for member: Member, among answers: [PeerStatus]?) -> Obstacle? {
         guard let peer = answers?.first(where: { $0.name == member.name }) else {
             return standing(of: member) ?? general(for: member.name, member.tags) ?? .notAsked
@@ -84,7 +85,7 @@ extension Situation {
         return rivals(of: peer, answers ?? [])
     }
 
-    /// What the member's key in the store says about its server, when that explains a silence.
+    /// Returns the obstacle implied by the state in the member key, which can explain a missing response.
     private func standing(of member: Member) -> Obstacle? {
         switch cluster?.member(member.name)?.state {
         case .starting, .restarting, .startingAfterCustomBootstrap: .starting
@@ -94,13 +95,13 @@ extension Situation {
         }
     }
 
-    /// Obstacles that show without asking the member.
+    /// Returns an obstacle that can be determined without querying the member.
     private func general(for name: MemberName, _ tags: Tags) -> Obstacle? {
         if tags.mayLead, isPaused { return request?.candidate == name ? nil : .paused }
         return candidacy.obstacle(for: name, tags, chosen: RaceOnRequest.isDue(self) ? request?.candidate : nil)
     }
 
-    /// Another member that answers has more WAL, or the same and a higher priority.
+    /// Returns an obstacle if another reachable member has a higher LSN, or the same LSN and a higher priority.
     private func rivals(of peer: PeerStatus, _ answers: [PeerStatus]) -> Obstacle? {
         guard let position = peer.answer?.position else { return .notRunning }
         var rivals = answers.compactMap { other in

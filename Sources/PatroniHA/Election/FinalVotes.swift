@@ -1,11 +1,12 @@
-// With quorum commit a voter's position counts only when it can't change any more.
+// With quorum commit, a voter's LSN is used in an election only after it can no longer change.
 
 import PatroniClusterModel
 
-/// A leader that has lost its key can still get a commit confirmed as long as voters stream from it: its machine slept, and
-/// its PostgreSQL has not been ended yet. So voters disconnect from it before their votes are counted.
+/// A leader that has lost the leader lock can still get a commit confirmed while voters stream from it, for example if
+/// its host was suspended and PostgreSQL has not been fenced yet. Voters therefore disconnect from it before their
+/// votes are counted.
 enum FinalVotes {
-    /// This member is a voter, and still receives WAL.
+    /// Whether this member is a voter that is still receiving WAL and must disconnect.
     static func isToLeave(_ now: Situation) -> Bool {
         guard RaceComparison.countsVotes(now), now.cluster?.sync.hasStandby(now.me) == true, canLeave(now),
             now.running?.isStreaming == true
@@ -14,15 +15,16 @@ enum FinalVotes {
             && !now.isWithin(now.settings.primaryRaceBackoff, of: now.memory.unlockedSince)
     }
 
-    /// Members that run Patroni never disconnect; their votes count as they are.
+    /// Whether the voter's LSN is final. Members that run Patroni never disconnect, so their votes are accepted as they
+    /// are.
     static func isFinal(_ voter: PeerStatus, _ now: Situation) -> Bool {
         guard voter.answer?.isReceiving == true, isPatient(now) else { return true }
         let member = now.cluster?.member(voter.name) ?? now.observation.lastClusterWithLeader?.member(voter.name)
         return member?.sealing == nil
     }
 
-    /// A voter that can't reach the store doesn't know that it should leave. Its receiver gives a silent leader up after
-    /// `wal_receiver_timeout`, a minute.
+    /// Whether to keep waiting for voters to disconnect. A voter that cannot reach the DCS does not disconnect, but its
+    /// WAL receiver drops an unresponsive leader after `wal_receiver_timeout`, which is one minute.
     private static func isPatient(_ now: Situation) -> Bool {
         now.isUnlocked(forLessThan: max(now.settings.ttl, .seconds(60)))
     }

@@ -1,13 +1,13 @@
-// The standby might act on a promotion request that no job of this agent supervises.
+// Rules for a replica that might act on a promotion request that no job of this agent supervises.
 
 import PatroniClusterModel
 
-/// PostgreSQL removes the `promote` file before it opens as a primary, and from then on the order can be neither seen nor taken
-/// back. Left running, the standby could open after this agent has lost or released the key. After a restart it is certain to
-/// have no order, and is promoted in the usual way.
+/// PostgreSQL removes the `promote` file before it accepts writes, and from then on the request can be neither detected
+/// nor withdrawn. If the replica kept running, it could become a primary after this agent has lost or released the
+/// leader lock. A restart discards any such request, and the replica is then promoted in the usual way.
 ///
-/// The agent records each request in the data directory. Older versions do not, so a leader lock or lease from an earlier agent
-/// counts as a possible request, too.
+/// The agent records each request in the data directory. Older versions do not, so a leader lock or lease from an
+/// earlier agent is also treated as a possible request.
 enum InheritedPromotion {
     static let table = RuleTable(
         "inherited-promotion",

@@ -1,4 +1,5 @@
-// The leader key is free: may this member take it (HA-033)? A member that is still starting never does (HA-086).
+// Rules that decide whether this member acquires a free leader lock (HA-033). A member that is still starting never
+// does (HA-086).
 
 import PatroniClusterModel
 import PatroniSupport
@@ -12,7 +13,7 @@ enum LeaderRace {
             [UnrecordedTimeline.rule], RaceComparison.rules,
         ].flatMap(\.self))
 
-    /// Rules for the store's answer to the request for the leader key.
+    /// Rules for the result of the attempt to acquire the leader lock.
     private static let outcome: [Rule] = [
         Rule(
             "won-clear-request",
@@ -61,15 +62,15 @@ enum LeaderRace {
         },
     ]
 
-    /// Rules that need no answer from other members: may this member lead at all?
+    /// Rules that check this member's own eligibility, without querying other members.
     private static let eligibility: [Rule] = [
-        // This rule comes first: a member that may not lead, or not yet, still has a vote.
+        // This rule comes first, because a member that cannot be promoted still has a vote.
         Rule(
             "leave-the-former-leader",
             "Its machine may have slept, and wake up for a moment: what this standby confirmed then would be in no vote (HA-102)."
         ) { now in
             guard FinalVotes.isToLeave(now) else { return nil }
-            // The next look shows the final WAL position.
+            // The next observation shows the final LSN.
             return now.did(.leaveUpstream)
                 ? .settled(.leavesFormerLeader, again: .zero) : .act(.leaveUpstream, because: .leavesFormerLeader)
         },
@@ -157,7 +158,8 @@ enum LeaderRace {
         now.candidacy.isManualFailover(to: now.me)
     }
 
-    /// This member's timeline and the recorded one, when its own is older, unknown, or another one of the same number.
+    /// Returns this member's timeline and the recorded one if its own is older, unknown, or a different timeline with
+    /// the same ID.
     static func older(_ now: Situation) -> (own: Timeline?, recorded: Timeline)? {
         guard let recorded = now.cluster?.timeline, !now.settings.isStandbyCluster, !now.hasLedLast else { return nil }
         guard let own = now.timeline else { return (nil, recorded) }

@@ -1,9 +1,9 @@
-// Why a member does not lead: one vocabulary for switchovers, races, logs and `GET /why`.
+// The reasons why a member is not promoted, shared by switchovers, leader races, logs and `GET /why`.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// What prevents a member from leading (HA-111, HA-112).
+/// A reason why a member cannot become the leader (HA-111, HA-112).
 package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
     case unreachable
     case notAllowed
@@ -11,13 +11,13 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
     case notRunning
     case starting
     case withoutData
-    /// More than `maximum_lag_on_failover` behind the last position that a leader reported.
+    /// The member is more than `maximum_lag_on_failover` behind the last LSN that a leader reported.
     case tooFarBehind(ByteCount)
     /// A reachable member has more WAL.
     case behind(MemberName, ByteCount)
     case olderTimeline(Timeline)
     case unknownTimeline
-    /// A timeline with the recorded number, but begun by another promotion.
+    /// The member's timeline has the recorded ID but was created by another promotion.
     case otherTimeline(Timeline)
     case notSynchronous
     case tooFewVotes(Int, needed: Int)
@@ -26,25 +26,25 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
     case paused
     /// An operator chose another member.
     case notChosen(MemberName)
-    /// Another member still accepts writes, without the key.
+    /// Another member still accepts writes without holding the leader lock.
     case primaryElsewhere(MemberName)
-    /// The member accepts writes itself; only the key is missing.
+    /// The member accepts writes but does not hold the leader lock.
     case primaryWithoutKey
-    /// The member's own promotion was just called off.
+    /// The member's own promotion has just failed.
     case backingOff
-    /// The member has received WAL so recently that the leader may still be there.
+    /// The member received WAL so recently that the leader might still be running.
     case settlingDown(left: Duration)
     case notInFailsafeMap
-    /// The member lets these members go on without the store, or may have done so.
+    /// The member has promised, or might have promised, to let these members continue in failsafe mode.
     case promised([MemberName])
-    /// The store did not say whether this member got the leader key.
+    /// The outcome of the member's request for the leader lock is unknown.
     case undecided
-    /// The member tried to take the key, and another one was faster.
+    /// Another member acquired the leader lock first.
     case lostRace
     case busy(String)
-    /// The member has not been asked yet.
+    /// The member has not been queried yet.
     case notAsked
-    /// In the member's own words.
+    /// Any other reason, as described by the member.
     case other(String)
 
     private enum CodingKeys: String, CodingKey {
@@ -92,7 +92,7 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
         }
     }
 
-    /// A word for programs.
+    /// The machine-readable name of the obstacle.
     package var word: String {
         switch self {
         case .unreachable: "unreachable"
@@ -127,7 +127,8 @@ package enum Obstacle: Sendable, Hashable, Codable, CustomStringConvertible {
 }
 
 extension Reason {
-    /// What this reason of a turn without a leader says about the member itself; nil: it is no obstacle.
+    /// Converts the reason that ended a leaderless HA cycle into this member's obstacle. Returns nil if the reason does
+    /// not prevent promotion.
     package func obstacle(_ now: Situation) -> Obstacle? {
         switch self {
         case .notAllowedToLead, .demotedNotAllowed: .notAllowed

@@ -1,4 +1,4 @@
-// The leader race, second half: is another member a better leader?
+// The second half of the leader race, which checks whether another member is a better candidate.
 
 import PatroniClusterModel
 
@@ -75,19 +75,22 @@ enum RaceComparison {
         },
     ]
 
-    /// Peers whose answers count: reachable, allowed to lead, watchdog in order (HA-101, HA-384). The leader that an operator
-    /// replaces does not count: it is ahead of all others, and does not want the key (HA-118).
+    /// Returns the peers that compete in the race: those that are reachable, eligible for promotion and have a working
+    /// watchdog (HA-101, HA-384). The leader that an operator is replacing is excluded, because it is ahead of all
+    /// others but must not be chosen (HA-118).
     private static func counted(_ now: Situation) -> [PeerStatus] {
         (now.facts.peers ?? []).filter { peer in
             guard let answer = peer.answer, !answer.hasWatchdogFailed else { return false }
-            // Positions in two databases can't be compared: after a major upgrade the old one is no rival.
+            // LSNs of different databases are not comparable, so after a major upgrade a member with the old database
+            // does not compete.
             if let theirs = answer.systemIdentifier, theirs == now.cluster?.upgrade?.oldIdentifier,
                 now.systemIdentifier == now.cluster?.upgrade?.newIdentifier
             {
                 return false
             }
             if RaceOnRequest.isDue(now), now.request?.leader == peer.name { return false }
-            // WAL on an older timeline is not the cluster's, however long it is, and its member does not race.
+            // A member on an older timeline does not compete, regardless of its LSN, because its WAL is not part of the
+            // cluster's history.
             if answer.isInRecovery, let recorded = now.cluster?.timeline, !now.settings.isStandbyCluster,
                 let theirs = answer.timeline, theirs < recorded
             {
@@ -95,15 +98,16 @@ enum RaceComparison {
             }
             if isSynchronous(now), let sync = now.cluster?.sync, !sync.contains(peer.name) {
                 if now.settings.synchronousMode == .on { return false }
-                // The leader in `/sync` has every commit acknowledged since it was written there: no standby outside has more.
+                // The leader in `/sync` has every commit acknowledged since it was recorded there, so no unlisted
+                // replica has more of them.
                 if sync.leader?.matches(now.me) == true, answer.isInRecovery { return false }
             }
             return tags(peer, answer, now).mayLead || isVoter(peer, now)
         }
     }
 
-    /// A member that the last leader did not list in `/failsafe` waits for another one to lead. It may still have more WAL: it
-    /// went on streaming while it was cut off from the store.
+    /// Whether the peer can join the race. A member that is missing from `/failsafe` cannot, although it might have
+    /// more WAL because it kept streaming while it could not reach the DCS.
     private static func mayRace(_ peer: PeerStatus, _ now: Situation) -> Bool {
         !now.candidacy.isOutsideFailsafe(peer.name)
     }
@@ -120,11 +124,11 @@ enum RaceComparison {
         now.observation.lastClusterWithLeader?.leader?.name
     }
 
-    /// Nil when no acknowledged commit can be missing. The quorum stands in `/sync` and holds until the leader has changed it
-    /// there, even when the mode has been switched since.
+    /// Returns a decision to wait if an acknowledged commit might be missing, otherwise nil. The quorum in `/sync`
+    /// applies until a leader changes it, even if the replication mode has changed since.
     static func tooFewVotes(_ now: Situation) -> Decision? {
         guard countsVotes(now), let sync = now.cluster?.sync, sync.leader?.matches(now.me) != true else { return nil }
-        // A member that is no voter needs one more vote in place of its own.
+        // A member that is not a voter needs one more vote in place of its own.
         let needed = sync.quorum + (sync.contains(now.me) ? 0 : 1)
         let votes = votes(now)
         if votes >= needed { return nil }
@@ -136,8 +140,8 @@ enum RaceComparison {
         isSynchronous(now) && (now.settings.synchronousMode == .quorum || now.cluster?.sync.quorum != 0)
     }
 
-    /// With synchronous replication a newer timeline is ahead, however long the older one's WAL: a voter that was away during
-    /// the last failover may hold WAL that was never acknowledged.
+    /// Whether the peer is ahead. With synchronous replication, a newer timeline is ahead regardless of LSN, because a
+    /// voter that missed the last failover might have WAL that was never acknowledged.
     private static func isAhead(_ peer: PeerStatus, _ now: Situation) -> Bool {
         guard let position = peer.answer?.position else { return false }
         if isSynchronous(now), let theirs = peer.answer?.timeline, let own = now.timeline, theirs != own {
@@ -146,9 +150,10 @@ enum RaceComparison {
         return position > now.position && !isCatchingUp(now, with: peer)
     }
 
-    /// All members may stream from the remote, which goes on writing while they ask each other: each would find the others a
-    /// little ahead, again and again. A member that streams has the rest in a moment. That also holds for a standby cluster that
-    /// was promoted without a leader, until one leads, and for standbys of a primary whose agent is dead, while it writes.
+    /// Whether this member is only slightly behind a peer because both are still receiving WAL. If their source keeps
+    /// writing, each member would always find the others ahead, although a streaming member catches up within moments.
+    /// This applies to a standby cluster, to one that was promoted without a leader until it has one, and to the
+    /// replicas of a primary that keeps writing after its agent died.
     private static func isCatchingUp(_ now: Situation, with peer: PeerStatus) -> Bool {
         let isFed = isFedByAnotherSite(now) || peer.answer?.isReceiving == true && !isSynchronous(now)
         guard isFed, let position = peer.answer?.position, now.running?.isStreaming == true,
@@ -166,7 +171,7 @@ enum RaceComparison {
         now.settings.isSynchronous && now.cluster?.sync.isEmpty == false
     }
 
-    /// The former leader may have WAL that was never acknowledged; no client was promised those commits (HA-099).
+    /// Whether the peer is the former leader, whose extra WAL was never acknowledged to any client (HA-099).
     private static func isFormerSyncLeader(_ peer: PeerStatus, _ now: Situation) -> Bool {
         isSynchronous(now) && now.cluster?.sync.leader?.matches(peer.name) == true
     }
@@ -175,12 +180,12 @@ enum RaceComparison {
         countsVotes(now) && now.cluster?.sync.contains(peer.name) == true
     }
 
-    /// Other voters that are not ahead.
+    /// Counts the other voters that are not ahead of this member.
     private static func votes(_ now: Situation) -> Int {
         counted(now).count {
             isVoter($0, now) && ($0.answer?.position ?? .zero) > .zero && !isAhead($0, now)
                 && FinalVotes.isFinal($0, now)
-                // A voter on an older timeline with a higher position may have commits that this member lacks.
+                // A voter on an older timeline with a higher LSN might have commits that this member lacks.
                 && ($0.answer?.position ?? .zero) <= now.position
         }
     }

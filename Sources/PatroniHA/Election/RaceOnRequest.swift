@@ -1,4 +1,5 @@
-// The leader race after an operator asked for a change, and the old leader has released the key.
+// Rules for the leader race after a switchover or manual failover request, once the old leader has released the leader
+// lock.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -55,13 +56,14 @@ enum RaceOnRequest {
         },
     ]
 
-    /// The request's time has come. A scheduled switchover doesn't count when the leader fails before its time.
+    /// Whether the request is due. A scheduled switchover is ignored if the leader fails before the scheduled time.
     static func isDue(_ now: Situation) -> Bool {
         guard let request = now.request else { return false }
         return request.scheduledAt.map { $0.time <= now.observation.wallTime } ?? true
     }
 
-    /// A member that answers but doesn't come for the key within a ttl can't reach the store: don't wait for ever.
+    /// Whether to keep waiting for the candidate. If it responds but does not acquire the lock within `ttl`, it cannot
+    /// reach the DCS.
     static func isPatient(_ now: Situation) -> Bool {
         now.isUnlocked(forLessThan: now.settings.ttl)
     }

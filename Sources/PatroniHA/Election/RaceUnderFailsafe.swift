@@ -1,4 +1,4 @@
-// The leader race in a cluster that has failsafe mode: a primary may be going on without the store.
+// Rules for the leader race in failsafe mode, where a primary might still be running without the DCS.
 
 import PatroniClusterModel
 import PatroniSupport

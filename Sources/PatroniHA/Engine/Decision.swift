@@ -1,19 +1,19 @@
-// What the rules can answer, and the vocabulary of everything the shell can do.
+// The decisions that the rules can make, and the actions and jobs that the agent performs for them.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The answer of the rules to one observation.
+/// The result of evaluating the rules for one observation.
 package enum Decision: Sendable, Hashable, Codable {
-    /// A fact is missing; find it out and come back.
+    /// A fact is missing. The agent obtains it and evaluates the rules again.
     case ask(Question)
-    /// Do this now, and come back with how it went.
+    /// The agent performs the action, records the result and evaluates the rules again.
     case act(Action, because: Reason)
-    /// Nothing more to do this turn. With `again` the next turn comes that soon, whatever happens.
+    /// This HA cycle is complete. If `again` is set, the next cycle starts after that delay at the latest.
     case settled(Reason, again: Duration?)
-    /// The agent must end: going on could damage something.
+    /// The agent must exit, because continuing could cause damage.
     case halt(Reason)
-    /// The same before this member became part of the cluster: PostgreSQL stays as it is.
+    /// The agent must exit before it has joined the cluster, and leaves PostgreSQL untouched.
     case withdraw(Reason)
 
     private enum CodingKeys: String, CodingKey { case ask, act, settled, halt, withdraw }
@@ -23,15 +23,16 @@ package enum Decision: Sendable, Hashable, Codable {
     package static func settled(_ reason: Reason) -> Decision { .settled(reason, again: nil) }
 }
 
-/// A fact the rules lack.
+/// A request from the rules for a missing fact.
 package enum Question: Sendable, Hashable, Codable {
-    /// Ask every other member where it is, at the same time.
+    /// Query the status of all other members concurrently.
     case statusOfPeers
-    /// Ask these members, all at the same time and again as long as there is time, whether this primary may go on.
+    /// Request consent from these members for the primary to keep running. They are contacted concurrently, with
+    /// retries until the deadline.
     case failsafe([MemberName: String], by: Moment)
     /// Compare the running standby's recovery settings with those for this upstream.
     case upstream(FollowTarget)
-    /// Which of these members still hear the leader, by their own answers.
+    /// Query which of these members can still reach the leader.
     case whoHears(MemberName, [MemberName])
     /// Check once more whether the unresponsive primary shows a sign of life.
     case liveness
@@ -40,40 +41,40 @@ package enum Question: Sendable, Hashable, Codable {
     private enum FailsafeCodingKeys: String, CodingKey { case _0, by }
 }
 
-/// Something short that the shell does within the turn. Its outcome becomes a fact.
+/// A short operation that the agent performs within the HA cycle. Its outcome becomes a fact for the rules.
 package enum Action: Sendable, Hashable, Codable {
     case renewLeaderKey
     case acquireLeaderKey
-    /// Release the leader key. A position that comes with it is written as this leader's last one.
+    /// Release the leader lock. If a final LSN is available, it is recorded as this leader's last position.
     case releaseLeaderKey
-    /// The operator's request has been dealt with.
+    /// Remove the operator's request after it has been handled.
     case clearFailoverRequest
     case claimInitialize
     case writeInitialize(SystemIdentifier)
-    /// The bootstrap failed: let others try.
+    /// Remove the `initialize` key after a failed bootstrap, so that other members can try.
     case cancelInitialize
-    /// Write the dynamic configuration that this member knows, because the store has none.
+    /// Write this member's copy of the dynamic configuration, because the DCS has none.
     case restoreConfiguration
     /// Record in the history where the last timeline ended.
     case recordHistory
-    /// Tell callbacks and the store that this member's role is now this.
+    /// Report this member's new role to the callbacks and the DCS.
     case announce(MemberRole)
-    /// The same for a new cluster: callbacks hear of it as of any start, at the next look (HA-054, HA-056).
+    /// Set the role after a bootstrap. The callbacks see a regular start at the next observation (HA-054, HA-056).
     case assume(MemberRole)
-    /// Resume replay on a standby where PostgreSQL itself has paused it; an operator's own pause stays.
+    /// Resume replay if PostgreSQL itself has paused it. Replay that an operator paused stays paused.
     case resumeReplay
-    /// Disconnect from a leader that has lost its key.
+    /// Disconnect from a leader that has lost the leader lock.
     case leaveUpstream
-    /// Disconnect from a leader that still has its key, and keep that promise on disk.
+    /// Disconnect from a leader that still holds the leader lock, and persist the seal on disk.
     case seal(Seal)
-    /// Replace the leader in `/sync`, and take the leader key with it.
+    /// Replace the leader in `/sync`, and take the leader lock with the same request.
     case takeOver
     /// Take the leader lock back from the member that holds it in a restored DCS.
     case reclaimLeaderKey
     /// Rewrite `/sync` and the timeline claim in a restored DCS.
     case repairRestoredKeys
     case begin(Job)
-    /// End the job that is under way and everything it started.
+    /// Cancel the running job and everything that it started.
     case cancelJob
 
     private enum CodingKeys: String, CodingKey {
@@ -83,31 +84,31 @@ package enum Action: Sendable, Hashable, Codable {
     }
 }
 
-/// A long task. The loop goes on turning while it runs.
+/// A long-running operation. The HA loop keeps running in the meantime.
 package enum Job: Sendable, Hashable, Codable {
     /// Create the first database cluster.
     case bootstrap
     /// Copy the remote primary of a new standby cluster, and follow it (HA-057).
     case bootstrapStandbyLeader
-    /// Fill the empty data directory from another member, or from a backup.
+    /// Populate the empty data directory from another member or from a backup.
     case clone(from: CloneSource)
     case start(StartMode)
     case promote
     case demote(Demotion)
     /// Restart in the same role.
     case restart(startTimeout: Duration?)
-    /// Throw the data directory away and clone anew.
+    /// Delete the data directory and clone it again.
     case reinitialize(from: CloneSource)
-    /// The same, by a base backup of the leader, whatever methods are configured (HA-159).
+    /// Reinitialize with a base backup of the leader, regardless of the configured methods (HA-159).
     case reinitializeFromLeader(MemberName)
     /// Compare this member's WAL with the leader's history.
     case checkDivergence(from: HistorySource)
     case rewind(from: HistorySource)
     /// Copy permanent logical slots from the primary, which needs a restart (HA-271).
     case copySlots([String], from: MemberName)
-    /// Bring the database to a new major version of PostgreSQL, and lead on with it.
+    /// Upgrade the database to a new major version of PostgreSQL and remain the leader.
     case upgrade
-    /// Point the running standby at another upstream.
+    /// Point the running replica at another upstream.
     case follow(FollowTarget, restart: Bool)
 
     private enum CodingKeys: String, CodingKey {
@@ -122,7 +123,7 @@ package enum Job: Sendable, Hashable, Codable {
     private enum CopySlotsCodingKeys: String, CodingKey { case _0, from }
     private enum FollowCodingKeys: String, CodingKey { case _0, restart }
 
-    /// The task's name in "already in progress" texts (HA-364).
+    /// The job's name in "already in progress" messages (HA-364).
     package var name: String {
         switch self {
         case .bootstrap: "bootstrap"
@@ -151,26 +152,26 @@ package enum Job: Sendable, Hashable, Codable {
 }
 
 package enum StartMode: Sendable, Hashable, Codable {
-    /// Without recovery: the same timeline goes on (HA-388).
+    /// Start without archive recovery and continue on the same timeline (HA-388).
     case primary
     case standby(FollowTarget)
-    /// Stream from the remote, as the leader of a standby cluster (HA-079).
+    /// Start as the standby leader and stream from the remote primary (HA-079).
     case standbyLeader
 
     private enum CodingKeys: String, CodingKey { case primary, standby, standbyLeader }
 }
 
-/// The upstream of a standby.
+/// The upstream of a replica.
 package enum FollowTarget: Sendable, Hashable, Codable {
     case nobody
     case member(MemberName)
-    /// The server that `standby_cluster` names.
+    /// The server specified in `standby_cluster`.
     case remote
 
     private enum CodingKeys: String, CodingKey { case nobody, member, remote }
 }
 
-/// The member whose history this one compares its own WAL with before it follows.
+/// The server whose timeline history a member compares its WAL with before it starts to replicate.
 package enum HistorySource: Sendable, Hashable, Codable, ExpressibleByStringLiteral, CustomStringConvertible {
     case member(MemberName)
     /// The primary of the cluster that this standby cluster replicates from (HA-229).
@@ -184,30 +185,30 @@ package enum HistorySource: Sendable, Hashable, Codable, ExpressibleByStringLite
     package var description: String { member?.text ?? "remote_member" }
 }
 
-/// Where a new replica comes from (HA-064, HA-065).
+/// The source of a new replica's data (HA-064, HA-065).
 package enum CloneSource: Sendable, Hashable, Codable {
     case leader(MemberName)
     case replica(MemberName)
-    /// From a backup, by methods that need no running member.
+    /// A backup, restored by a method that needs no running member.
     case noLeader
-    /// From the remote primary of a standby cluster.
+    /// The remote primary of a standby cluster.
     case remote
 
     private enum CodingKeys: String, CodingKey { case leader, replica, noLeader, remote }
 }
 
-/// How a leader stops being one (HA-140 to HA-144).
+/// How a leader is demoted (HA-140 to HA-144).
 package enum Demotion: Sendable, Hashable, Codable {
-    /// The store is gone: stop fast; the key can't be released.
+    /// Perform a fast shutdown. The DCS is unreachable, so the leader lock cannot be released.
     case offline
-    /// On an operator's request: checkpoint, stop, release the key to a member that has received everything.
+    /// On an operator's request, checkpoint, shut down, and release the leader lock once a member has received all WAL.
     case graceful(FailoverRequest)
-    /// Stop without a checkpoint and release the key.
+    /// Shut down without a checkpoint and release the leader lock.
     case immediate
-    /// Stop without a checkpoint; another member holds the key already.
+    /// Shut down without a checkpoint. Another member already holds the leader lock.
     case immediateWithoutKey
-    /// The cluster has become a standby of another one: stop fast, archive the last segment, keep the key unless a
-    /// replica has everything (HA-144, HA-407).
+    /// The cluster has become a standby cluster. Perform a fast shutdown, archive the last segment, and keep the leader
+    /// lock unless a replica has all WAL (HA-144, HA-407).
     case toStandbyCluster
 
     private enum CodingKeys: String, CodingKey {

@@ -2,19 +2,20 @@
 
 import PatroniClusterModel
 
-/// How this member came to a timeline of its own. PostgreSQL can't tell two promotions with the same number apart.
+/// How this member obtained its own timeline. PostgreSQL cannot distinguish two promotions with the same timeline ID.
 package enum OwnTimeline: Sendable, Hashable, Codable {
-    /// A promotion has begun; the timeline's number shows afterwards.
+    /// A promotion has started, and the new timeline ID is not known yet.
     case awaited
     case begun(Timeline)
-    /// The server was a primary before this agent started. Its timeline is its own until it receives WAL from another server.
+    /// The server was a primary before this agent started. Its timeline is treated as its own until it receives WAL
+    /// from another server.
     case left
     case found(Timeline)
 
     private enum CodingKeys: String, CodingKey { case awaited, begun, left, found }
 }
 
-/// Is this member's WAL part of the leader's history (HA-233)?
+/// Whether this member's WAL is part of the leader's history (HA-233).
 package enum Divergence: Sendable, Hashable, Codable {
     case unchecked
     case none
@@ -24,17 +25,18 @@ package enum Divergence: Sendable, Hashable, Codable {
     case unknown(String)
     /// pg_rewind was tried and failed.
     case rewindFailed(String)
-    /// This member is on another timeline with the same number: streaming would mix the two, and pg_rewind sees no difference.
+    /// This member is on a different timeline with the same ID. Streaming would mix the two, and pg_rewind detects no
+    /// difference.
     case needsCopy(String)
 
     private enum CodingKeys: String, CodingKey { case unchecked, none, diverged, unknown, rewindFailed, needsCopy }
 }
 
-/// How far this member's own attempt to create the cluster is.
+/// The progress of this member's attempt to bootstrap the cluster.
 package enum BootstrapProgress: Sendable, Hashable, Codable {
     case notOurs
     case running
-    /// The database runs; the store doesn't say so yet.
+    /// The database is running, but the DCS has not been updated yet.
     case finished
     case failed(String)
 
@@ -46,7 +48,7 @@ package enum JobOutcome: Sendable, Hashable, Codable {
     case succeeded
     case failed(String)
     case cancelled
-    /// The answer of ``Job/checkDivergence(from:)``.
+    /// The result of ``Job/checkDivergence(from:)``.
     case divergence(Divergence)
 
     private enum CodingKeys: String, CodingKey { case succeeded, failed, cancelled, divergence }

@@ -1,55 +1,55 @@
-// What a member remembers from turn to turn: only what can't be seen by looking again.
+// The state that the rules carry from one HA cycle to the next. It contains only what cannot be observed again.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Carried from one turn to the next by the shell, changed only here.
+/// The agent passes this value from one HA cycle to the next. Only the code in this file modifies it.
 package struct Memory: Sendable, Hashable, Codable {
-    /// What this member last was, as it presents itself.
+    /// The role that this member last published.
     package var role: MemberRole = .uninitialized
     package var divergence: Divergence = .unchecked
     package var bootstrap: BootstrapProgress = .notOurs
-    /// When PostgreSQL was seen to be gone though the agent had not stopped it.
+    /// When PostgreSQL was found to be down although the agent had not stopped it.
     package var crashedAt: Moment?
     package var startFailure: Failure?
-    /// Since when PostgreSQL has been stopped.
+    /// When PostgreSQL was first seen to be stopped.
     package var stoppedSince: Moment?
-    /// Since when PostgreSQL has been starting.
+    /// When PostgreSQL was first seen to be starting.
     package var startingSince: Moment?
-    /// Since when PostgreSQL has been running but not answering.
+    /// When the running PostgreSQL stopped responding.
     package var unresponsiveSince: Moment?
-    /// During a promotion: the position that PostgreSQL has replayed, and since when it has stood there.
+    /// The replayed LSN during a promotion, and when it last advanced.
     package private(set) var replay: Replay?
-    /// No leader race before this moment: a promotion of this member was just called off (HA-085, HA-399).
+    /// This member skips the leader race until this time, because its promotion has just failed (HA-085, HA-399).
     package var noRaceUntil: Moment?
-    /// The leader and the timeline that this member last followed: when one changes, its own WAL may have diverged.
+    /// The leader and timeline that this member last followed. If either changes, the local WAL might have diverged.
     package var followed: Followed?
-    /// The leader that this standby has streamed from, and on which timeline.
+    /// The leader and timeline that this replica last streamed from.
     package var streamed: Followed?
     package var cloneFailure: Failure?
-    /// Since when the leader key has been free.
+    /// When the leader lock was first seen to be free.
     package var unlockedSince: Moment?
-    /// The upstream that the standby was last given.
+    /// The upstream that the replica was last configured with.
     package var target: FollowTarget?
-    /// When a running standby was last given an upstream.
+    /// When the upstream of the running replica was last changed.
     package var retargetedAt: Moment?
-    /// When a rewind was last called off.
+    /// When a rewind was last cancelled.
     package var rewindPostponedAt: Moment?
     /// When this member's WAL was last compared with the leader's history.
     package var comparedAt: Moment?
-    /// This server's position at least a loop ago, and the sample that will take its place.
+    /// This server's LSN at least `loop_wait` ago. `positionSample` is the next value for it.
     package var earlierPosition: LSN?
     private var positionSample: PositionSample?
-    /// The timeline that this member has begun itself, until its WAL is known to be part of the leader's history.
+    /// The timeline that this member created. It is kept until its WAL is verified to be part of the leader's history.
     package var ownTimeline: OwnTimeline?
-    /// The task that has filled the data directory, until a server is started on it.
+    /// The job that populated the data directory. It is kept until a server is started on that directory.
     package private(set) var unfinishedCopy: Job?
-    /// When permanent logical slots were last copied, or could not be.
+    /// When the last attempt to copy permanent logical slots ended.
     package var slotsCopiedAt: Moment?
-    /// This agent has seen a postmaster here.
+    /// Whether this agent has seen a running postmaster.
     package private(set) var hasRun: Bool?
-    /// The postmaster is from the time of an agent that held the leader key, and may have been told to promote. Nil:
-    /// nothing has shown it or ruled it out.
+    /// Whether the postmaster was inherited from an agent that held the leader lock and might have requested a
+    /// promotion. It is nil until that is confirmed or ruled out.
     package private(set) var mayInheritPromotion: Bool?
     /// The leader lock had this member's name while this agent had no valid lease and PostgreSQL was not a primary.
     package private(set) var isLockUnverified: Bool?
@@ -67,7 +67,7 @@ package struct Memory: Sendable, Hashable, Codable {
 
     package init() {}
 
-    /// An attempt that failed. The same a moment later would fail again.
+    /// A failed attempt. It is recorded because an immediate retry would fail again.
     package struct Failure: Sendable, Hashable, Codable {
         package var why: String
         package var at: Moment
@@ -98,14 +98,14 @@ package struct Memory: Sendable, Hashable, Codable {
 }
 
 extension Memory {
-    /// Takes in what one look shows. Looking twice changes nothing.
+    /// Updates the state from an observation. The update is idempotent.
     package mutating func look(at now: Observation) {
         if case .cluster(let cluster) = now.store {
             noteLeader(of: cluster, now)
             noteOwnLock(in: cluster, now)
         }
-        // The agent has not watched what the operator did in maintenance mode. So the WAL is compared again, even if nothing
-        // seems to have changed (HA-021, HA-175, HA-413).
+        // The agent does not track what the operator does in maintenance mode, so the WAL is compared again even if
+        // nothing seems to have changed (HA-021, HA-175, HA-413).
         if wasPaused, !now.settings.isPaused { divergence = .unchecked }
         wasPaused = now.settings.isPaused
         noteReplay(now)
@@ -126,7 +126,7 @@ extension Memory {
             stoppedSince = nil
             unresponsiveSince = nil
             if now.job == nil || role == .uninitialized {
-                // PostgreSQL doesn't show whether a standby leads its cluster; the rules decide when it no longer does.
+                // PostgreSQL does not show whether a replica is the standby leader, so only the rules clear that role.
                 role = server.isPrimary ? .primary : role == .standbyLeader ? .standbyLeader : .replica
             }
         case .starting:
@@ -150,7 +150,7 @@ extension Memory {
             replay = nil
             return
         }
-        // A server that doesn't answer may still replay, but its position is unknown.
+        // An unresponsive server might still be replaying, but its LSN is unknown.
         let position = now.server.running?.standby?.replayed ?? replay?.position
         if replay == nil || replay?.position != position { replay = Replay(position: position, since: now.now) }
     }
@@ -165,16 +165,17 @@ extension Memory {
         stoppedSince = stoppedSince ?? now.now
         if wasRunning, now.job == nil {
             crashedAt = crashedAt ?? now.now
-            // A server that stopped by itself may have stopped at any position.
+            // A server that crashed might have stopped at any LSN.
             divergence = .unchecked
         }
         wasRunning = false
         if now.directory == .empty { role = .uninitialized } else { noteDirectory(now) }
     }
 
-    /// An agent that has just started, and whose server says nothing, knows from `pg_control` alone what that server is.
+    /// Derives the role from `pg_control`, which is the only source for a newly started agent whose server is not
+    /// responding.
     private mutating func noteDirectory(_ now: Observation) {
-        // The server was a primary without being seen as one: the agent stood still, and the fencer ended PostgreSQL.
+        // The promotion completed unobserved: the agent was frozen, and the fencer terminated PostgreSQL.
         if ownTimeline == .awaited, now.server == .stopped, case .holds(let control) = now.directory,
             control.state.wasPrimary
         {
@@ -205,7 +206,7 @@ extension Memory {
         unlockedSince = cluster.isUnlocked ? unlockedSince ?? now.now : nil
         guard let leader = cluster.leader, leader.name != now.me else { return }
         let seen = Followed(leader: leader.name, timeline: cluster.timeline)
-        // Another leader, or the same one on a newer timeline (HA-138).
+        // A new leader or a new timeline requires another divergence check (HA-138).
         if let followed, followed != seen { divergence = .unchecked }
         followed = seen
     }
@@ -218,7 +219,7 @@ extension Memory {
         }
     }
 
-    /// Takes in the beginning of a job.
+    /// Records that a job has started.
     package mutating func began(_ job: Job, at now: Moment) {
         if job == .promote || job == .start(.primary) { isLockUnverified = nil }
         switch job {
@@ -226,7 +227,7 @@ extension Memory {
         case .demote: bootstrap = .notOurs
         case .start(.standby(let upstream)):
             target = upstream
-            // The old role must go, or the rules would take this start for that of a second primary.
+            // Clear the old role, because the rules would otherwise treat this server as a second primary.
             if role == .primary || role == .standbyLeader { role = .demoted }
         case .start(.standbyLeader):
             target = .remote
@@ -243,7 +244,7 @@ extension Memory {
         }
     }
 
-    /// Takes in the end of a job.
+    /// Records that a job has ended.
     package mutating func ended(_ job: Job, _ outcome: JobOutcome, at now: Moment, settings: ClusterSettings) {
         let failure: String? = if case .failed(let why) = outcome { why } else { nil }
         let setback = failure.map { Failure(why: $0, at: now) }
@@ -258,7 +259,7 @@ extension Memory {
             cloneFailure = setback
             unfinishedCopy = outcome == .succeeded ? job : nil
             divergence = outcome == .succeeded ? .none : .unchecked
-            // After a failure the old data may still be there.
+            // After a failure, the old data might still exist.
             if outcome == .succeeded { ownTimeline = nil }
             wasRunning = false
             crashedAt = nil
@@ -275,7 +276,8 @@ extension Memory {
             // A server that could not be stopped keeps its role, and has to be stopped again.
             if failure != nil { break }
             mayInheritPromotion = false
-            // The old primary may hold WAL that no standby has received (HA-145), on a timeline that an earlier agent has begun.
+            // The old primary might have WAL that no replica received (HA-145), on a timeline that an earlier agent
+            // created.
             if role == .primary, ownTimeline == nil { ownTimeline = .left }
             role = .demoted
             stoppedSince = now
@@ -293,27 +295,29 @@ extension Memory {
         case .upgrade:
             wasRunning = false
             crashedAt = nil
-            // After a failure the old database leads on.
+            // After a failed upgrade, the old database remains the primary.
             role = .primary
             if outcome == .succeeded { ownTimeline = nil }
         case .rewind:
             wasRunning = false
-            // A cancelled rewind has not failed: it is tried again, but not at once (HA-246).
+            // A cancelled rewind is not a failure. It is retried after a delay (HA-246).
             divergence = failure.map(Divergence.rewindFailed) ?? (outcome == .succeeded ? .none : .diverged)
             if divergence == .none { ownTimeline = nil }
             rewindPostponedAt = outcome == .cancelled ? now : nil
         case .follow:
-            // A standby that moves to another upstream may hold more WAL than the new one (HA-234).
+            // A replica that changes its upstream might have more WAL than the new upstream (HA-234).
             if outcome == .succeeded { divergence = .unchecked }
         }
-        // The cluster was promoted meanwhile: WAL that agrees with the other site's may differ from the new primary's.
+        // The standby cluster was promoted during the job. WAL that matches the other site might still differ from the
+        // new primary's.
         if !settings.isStandbyCluster, job == .rewind(from: .remote) || job == .checkDivergence(from: .remote) {
             divergence = .unchecked
         }
     }
 
-    /// The recorded beginning of a timeline, when this member's timeline of the same number is another one: its own history file
-    /// says that it began elsewhere, or this member has begun it without knowing of the recorded one.
+    /// Returns the last history row if this member is on a different timeline with the same ID. That is the case if its
+    /// own history file has another switchpoint, or if this member created the timeline independently of the recorded
+    /// one.
     package func twin(of cluster: Cluster?, me: MemberName, ownBeginning: TimelineHistory.Row?) -> TimelineHistory.Row?
     {
         guard let row = cluster?.history?.rows.last else { return nil }
@@ -323,7 +327,7 @@ extension Memory {
         guard let maker = row.newLeader, maker != me else { return nil }
         switch ownTimeline {
         case .begun(let own) where own == row.timeline.next: return row
-        // The member may have been renamed since then. Equal times show that it made the recorded timeline itself.
+        // The member might have been renamed. Equal timestamps show that it created the recorded timeline itself.
         case .found(let own) where own == row.timeline.next:
             guard let time = row.time, let ownTime = ownBeginning?.time, time != ownTime else { return nil }
             return row
@@ -331,20 +335,20 @@ extension Memory {
         }
     }
 
-    /// The task as operators see it: the first start of a copy is part of making the copy.
+    /// Returns the job to report to operators. The first start of a clone is reported as part of the clone job.
     package func whole(of job: Job) -> Job {
         if case .start = job { unfinishedCopy ?? job } else { job }
     }
 
-    /// The standby starts after a demotion, not after a crash.
+    /// Whether the job starts a replica after a demotion, as opposed to after a crash.
     func comesBackAfterDemotion(by job: Job) -> Bool {
         if case .start(.standby) = job { role == .demoted && crashedAt == nil && unfinishedCopy == nil } else { false }
     }
 
-    /// Takes in what a new agent finds: the leader key, or a lease, from the agent before it.
+    /// Records that the previous agent left a leader lock or a lease behind.
     package mutating func formerAgentHasLed() { mayInheritPromotion = mayInheritPromotion ?? true }
-    /// Takes in an announcement.
+    /// Records the role that was announced.
     package mutating func announced(_ role: MemberRole) { self.role = role }
-    /// The bootstrap is over, successful or not.
+    /// Marks the bootstrap as over, whether or not it succeeded.
     package mutating func bootstrapClosed() { bootstrap = .notOurs }
 }

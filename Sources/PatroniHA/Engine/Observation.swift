@@ -1,9 +1,9 @@
-// Everything this member knows at one moment. Built by the shell, read by the rules, nothing else goes in.
+// The state that this member observes at one time. The agent collects it, and the rules have no other external input.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The store, the server and the settings as seen before anything is decided.
+/// The state of the DCS, the server and the settings at the start of an HA cycle.
 package struct Observation: Sendable, Hashable, Codable {
     package var now: Moment
     package var wallTime: WallTime
@@ -11,27 +11,28 @@ package struct Observation: Sendable, Hashable, Codable {
     package var tags: Tags
     package var settings: ClusterSettings
     package var store: StoreView
-    /// The last view that had a leader: member keys expire together with the leader key, and a race among the remaining
-    /// members would leave some out (HA-383).
+    /// The last cluster state that had a leader. Member keys expire together with the leader lock, so a race among the
+    /// remaining members would omit some (HA-383).
     package var lastClusterWithLeader: Cluster?
     package var directory: DataDirectory
     package var server: ServerStatus
-    /// Where the running server's timeline began, by its own history file; nil on timeline 1 and when it can't be read.
+    /// The history file entry at which the running server's timeline began. It is nil on timeline 1 or if the file is
+    /// unreadable.
     package var ownBeginning: TimelineHistory.Row?
-    /// The long task that is under way, if any. There is never more than one.
+    /// The running job, if any. At most one job runs at a time.
     package var job: JobUnderway?
     package var lease: Lease
-    /// This member has a `bootstrap` section and may create the cluster (CFG-122).
+    /// This member has a `bootstrap` section and is allowed to create the cluster (CFG-122).
     package var mayBootstrap: Bool
     /// A configured replica method needs no running member, only a backup (HA-065).
     package var mayCloneWithoutLeader: Bool
-    /// Permanent logical slots that this standby has yet to copy from the primary (HA-273).
+    /// The permanent logical slots that this replica still has to copy from the primary (HA-273).
     package var missingSlots: [String]
-    /// Why the upstream has sent nothing to this standby for a while, as far as is known.
+    /// The known reason why this replica has not received WAL from its upstream for some time.
     package var streamObstacle: StreamObstacle?
-    /// Why the watchdog that is required for leading can't be used; nil: it can, or none is required.
+    /// Why the required watchdog is unusable. It is nil if the watchdog works or is not required.
     package var watchdogProblem: String?
-    /// The operating system asked the agent to end.
+    /// The agent has received a request to exit.
     package var isShuttingDown: Bool
     package var failsafe: FailsafeView
     package var sealing = SealingView()
@@ -41,7 +42,7 @@ package struct Observation: Sendable, Hashable, Codable {
     package var rollback: DCSRollback?
     /// True if the running postmaster received a promotion request and has not been seen as a primary since.
     package var hasPromotionRequest: Bool?
-    /// Since when the agent has kept PostgreSQL suspended.
+    /// When the agent suspended PostgreSQL.
     package var suspendedSince: Moment?
 
     private enum CodingKeys: String, CodingKey {
@@ -79,18 +80,19 @@ package struct Observation: Sendable, Hashable, Codable {
     }
 }
 
-/// What the store said this turn.
+/// The result of reading the DCS in this HA cycle.
 package enum StoreView: Sendable, Hashable, Codable {
-    /// Indirect: a turn hands its observation on dozens of times, and a whole cluster is a lot to copy.
+    /// The case is indirect because an HA cycle copies its observation dozens of times, and a cluster is expensive to
+    /// copy.
     indirect case cluster(Cluster)
-    /// The store gave no answer, which says nothing about the leader.
+    /// The DCS did not respond, so the current leader is unknown.
     case silent(StoreFailure)
 
     private enum CodingKeys: String, CodingKey { case cluster, silent }
 }
 
-/// Until when this member may believe that it holds the leader key. Counted from before the renewal was sent, so it
-/// always ends before the store's own count does (HA-382).
+/// The time until which this member can assume that it holds the leader lock. It is measured from before the renewal
+/// was sent, so it always expires before the lock does in the DCS (HA-382).
 package enum Lease: Sendable, Hashable, Codable {
     case none
     case held(until: Moment)
@@ -103,11 +105,11 @@ package enum Lease: Sendable, Hashable, Codable {
     }
 }
 
-/// A long task that runs beside the turns.
+/// A job that is running concurrently with the HA loop.
 package struct JobUnderway: Sendable, Hashable, Codable {
     package var job: Job
     package var since: Moment
-    /// The task can't be undone any more (a promotion that PostgreSQL has been told of).
+    /// The job can no longer be undone, as when PostgreSQL has received a promotion request.
     package var isPastReturn: Bool
 
     private enum CodingKeys: String, CodingKey { case job, since, isPastReturn }
@@ -119,32 +121,32 @@ package struct JobUnderway: Sendable, Hashable, Codable {
     }
 }
 
-/// What was found out or done in this turn, on the rules' demand.
+/// The results of the queries and actions that the rules requested in this HA cycle.
 package struct Facts: Sendable, Hashable {
-    /// The members' own reports of their positions.
+    /// The status that each other member reported.
     package var peers: [PeerStatus]?
-    /// The members that were asked and still hear the leader.
+    /// The queried members that can still reach the leader.
     package var hearing: [MemberName]?
-    /// Whether the running standby has the right upstream.
+    /// Whether the running replica has the correct upstream.
     package var upstream: UpstreamState?
     /// The result of the final check of an unresponsive primary.
     package var liveness: Liveness?
     package var renewal: LeaderKeyOutcome?
     package var acquisition: LeaderKeyOutcome?
-    /// Whether the other members agree that this primary goes on without the store.
+    /// The other members' responses to the failsafe request.
     package var failsafe: FailsafeAnswers?
-    /// Whether this member got the initialize key.
+    /// The outcome of the attempt to create the `initialize` key.
     package var claim: WriteOutcome?
-    /// What was done this turn, in order.
+    /// The actions performed in this HA cycle, in order.
     package var performed: [Action] = []
 
     package init() {}
 }
 
-/// How the recovery settings of the running standby compare with what they should be.
+/// Whether the recovery settings of the running replica match the desired ones.
 package enum UpstreamState: String, Sendable, Hashable, Codable {
     case asWanted
-    /// A reload brings them in force.
+    /// A reload is enough to apply the desired settings.
     case needsReload
     case needsRestart
 }

@@ -1,11 +1,11 @@
-// Reasons as log lines. Where operators and tools grep for Patroni's words, these are the words (HA-348 to HA-351,
+// The log line for each reason. Lines that operators and tools search for match Patroni's exactly (HA-348 to HA-351,
 // HA-353 to HA-355, HA-357 to HA-359, HA-361, HA-362, HA-370).
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension Reason {
-    /// The line for `me`.
+    /// Returns the log line as written by the member `me`.
     package func text(_ me: MemberName) -> String {
         switch self {
         case .leading: "no action. I am (\(me)), the leader with the lock"

@@ -1,14 +1,14 @@
-// Why something was decided. The cases are what tests assert; the text is the log line (`Reason+Text.swift`).
+// The reasons for decisions. Tests assert on the cases, and `Reason+Text.swift` converts them to log lines.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The reason of a decision.
+/// The reason for a decision.
 package enum Reason: Sendable, Hashable, Codable {
     // Leading and following
     case leading
     case leadingWithoutKeyWhilePaused
-    /// PostgreSQL runs as it should, but refuses this agent's login.
+    /// PostgreSQL is running normally but rejects the agent's connection.
     case loginRefused(leader: MemberName, LoginRefusal)
     case following(leader: MemberName)
     case notStreaming(leader: MemberName, StreamObstacle)
@@ -25,7 +25,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case acquiredAsPrimary
     case keepingTheKey(during: Job)
     case jobInProgress(Job)
-    /// A former primary comes back as a standby.
+    /// A former primary is starting as a replica.
     case startingAfterDemotion
     case lookingAgain
     case waitingToBecomePrimary
@@ -66,7 +66,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case leaderMissed(MemberName)
     case leaderHeard(MemberName, by: MemberName)
     case sealed(against: MemberName)
-    /// This member's final position counts, so it must not receive any more WAL.
+    /// This member's final LSN is needed for the election, so it must not receive any more WAL.
     case leavesFormerLeader
     case tooFewSeals(Int, needed: Int)
     case leavesTakeover(to: MemberName)
@@ -152,7 +152,7 @@ package enum Reason: Sendable, Hashable, Codable {
     case nameIsTaken
     case writingInitialize
     case upgrading(to: Int)
-    /// This member's data are from before the last major upgrade.
+    /// This member's data predates the last major upgrade.
     case hasOldDatabase
     case copyingUpgraded(MemberName)
     case restoringConfiguration
@@ -245,7 +245,7 @@ package enum Reason: Sendable, Hashable, Codable {
 }
 
 extension Reason {
-    /// An operator should see this even without reading the ordinary log lines.
+    /// Whether the reason is logged as a warning, so that operators see it without reading the regular log lines.
     package var isWarning: Bool {
         switch self {
         case .loginRefused, .notStreaming, .standbyLeadingNotStreaming, .reinitializingWithoutLog,
@@ -275,7 +275,7 @@ extension Reason {
         }
     }
 
-    /// The key is given up because there is no data to lead with.
+    /// Returns the reason for releasing the leader lock when the data directory is unusable.
     static func releasedWithoutData(_ directory: DataDirectory) -> Reason {
         switch directory {
         case .inaccessible: .releasedInaccessibleDirectory

@@ -1,6 +1,6 @@
-// Rules stand in ordered tables; the first that matches decides.
+// Rules and rule tables. Rules are evaluated in order, and the first match decides.
 
-/// What the rules look at: the observation, the facts of this turn, and what is remembered.
+/// The input of the rules: the observation, the facts gathered in this HA cycle, and the state from earlier cycles.
 package struct Situation: Sendable {
     package let observation: Observation
     package let memory: Memory
@@ -13,10 +13,11 @@ package struct Situation: Sendable {
     }
 }
 
-/// One rule: a name for tests and records, a sentence for people, and the condition with its answer.
+/// One rule, with a name for tests and flight records, an explanation, and a function that returns a decision if the
+/// rule matches.
 package struct Rule: Sendable {
     package let name: String
-    /// Why the rule exists, in one sentence. Printed into the docs.
+    /// Explains in one sentence why the rule exists. It is included in the generated documentation.
     package let sentence: String
     let decide: @Sendable (Situation) -> Decision?
 
@@ -27,14 +28,14 @@ package struct Rule: Sendable {
     }
 }
 
-/// A situation with its rules.
+/// An ordered list of rules for one kind of situation.
 package struct RuleTable: Sendable {
     package let name: String
-    /// When this table is asked, in one sentence.
+    /// Describes in one sentence when this table applies.
     package let sentence: String
     let applies: @Sendable (Situation) -> Bool
     package let rules: [Rule]
-    /// `table/rule` of each rule.
+    /// The full name of each rule, in the form `table/rule`.
     private let paths: [String]
 
     package init(
@@ -51,14 +52,15 @@ package struct RuleTable: Sendable {
 /// A decision, and the rule it came from.
 package struct Verdict: Sendable, Hashable, Codable {
     package let decision: Decision
-    /// `table/rule`.
+    /// The full name of the rule, in the form `table/rule`.
     package let rule: String
 
     private enum CodingKeys: String, CodingKey { case decision, rule }
 }
 
 extension RuleTable {
-    /// The same without these rules (`table/rule`): a deliberate mistake, for tests and simulations to notice.
+    /// Returns the table without the named rules (`table/rule`). Tests and simulations use this to inject a fault that
+    /// they must detect.
     package func without(_ names: Set<String>) -> RuleTable {
         RuleTable(
             name, sentence, when: applies, zip(rules, paths).compactMap { names.contains($1) ? nil : $0 })

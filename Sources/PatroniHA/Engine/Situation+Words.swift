@@ -1,4 +1,4 @@
-// The words the rules are written in.
+// Derived properties of a ``Situation`` that the rules use as conditions.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -15,7 +15,7 @@ extension Situation {
     package var watchdogProblem: String? { isPaused ? nil : observation.watchdogProblem }
     package var job: Job? { observation.job?.job }
 
-    /// Nil when the store is silent.
+    /// The cluster state, or nil if the DCS is unreachable.
     package var cluster: Cluster? { if case .cluster(let cluster) = observation.store { cluster } else { nil } }
     package var leader: MemberName? { cluster?.leaderName }
     package var isUnlocked: Bool { cluster?.isUnlocked ?? false }
@@ -27,13 +27,14 @@ extension Situation {
     package var timeline: Timeline? { running?.timeline ?? control?.timeline }
     package var position: LSN { running?.position ?? .zero }
 
-    /// This member's timeline has the recorded number, but another promotion began it.
+    /// Whether this member's timeline has the recorded ID but was created by another promotion.
     package var hasTwinTimeline: Bool {
         timeline != nil
             && memory.twin(of: cluster, me: me, ownBeginning: observation.ownBeginning)?.timeline.next == timeline
     }
 
-    /// Accepting writes now, or at any moment: a primary that answers, or one that does not (yet).
+    /// Whether PostgreSQL accepts writes or could do so at any time, because it is a running, starting or unresponsive
+    /// primary.
     package var mayBeWritable: Bool {
         switch server {
         case .running(let running): running.isPrimary
@@ -42,9 +43,9 @@ extension Situation {
         }
     }
 
-    /// Does an operator's restart start this server as a primary? A server that answers keeps its role. One that doesn't run or
-    /// answer becomes a primary only if no other member can have become one. Its files alone don't show that: a copy of a
-    /// primary looks like one.
+    /// Whether an operator's restart starts this server as a primary. A responsive server keeps its role. A stopped or
+    /// unresponsive server becomes a primary only if no other member can have been promoted. Its files do not prove
+    /// that, because a copy of a primary looks the same.
     package var restartsAsPrimary: Bool {
         if let running { return running.isPrimary }
         guard memory.role == .primary else { return false }
@@ -53,25 +54,26 @@ extension Situation {
         return !isOutsideSync && !isBehindHistory
     }
 
-    /// `/sync` names a leader, and this member neither as leader nor as standby: it may lack commits.
+    /// Whether `/sync` is set but lists this member neither as leader nor as standby, so that it might be missing
+    /// commits.
     package var isOutsideSync: Bool { candidacy.isOutsideSync(me) }
 
-    /// By `/sync` no other member has led since this one. The recorded history may be older: an operator chose this member though
-    /// it lacked the recorded timeline, and it went away before it could record its own.
+    /// Whether `/sync` shows this member as the most recent leader. The timeline history can be older, if an operator
+    /// promoted this member without the recorded timeline and it failed before recording its own.
     package var hasLedLast: Bool { candidacy.hasLedLast(me) }
 
-    /// The leader key has not been free for as long as `span`.
+    /// Whether the leader lock has been free for less than `span`.
     func isUnlocked(forLessThan span: Duration) -> Bool {
         memory.unlockedSince == nil || isWithin(span, of: memory.unlockedSince)
     }
 
-    /// By its files this member has never been on the timeline that the cluster's history records.
+    /// Whether `pg_control` shows that this member has never reached the timeline recorded in the cluster's history.
     package var isBehindHistory: Bool {
         guard !hasLedLast, let recorded = cluster?.timeline, let own = control?.newestTimeline else { return false }
         return own < recorded
     }
 
-    /// The job that is under way ends with a primary.
+    /// Whether the running job will result in a primary.
     package var willBeWritable: Bool {
         switch job {
         case .promote, .start(.primary), .upgrade: true
@@ -80,31 +82,31 @@ extension Situation {
         }
     }
 
-    /// A promotion is under way, and PostgreSQL is seen to be a standby still. Maintenance mode spares a primary that exists, not
-    /// this one: it may replay WAL for minutes, and open beside a leader that was chosen meanwhile.
+    /// Whether a promotion is running and PostgreSQL is still a replica. Maintenance mode protects only an existing
+    /// primary. This server might replay WAL for minutes and then accept writes after another leader has been chosen.
     var hasUnfinishedPromotion: Bool { job == .promote && running?.isPrimary == false }
 
-    /// This cluster replicates from another one, and has no primary of its own (HA-221).
+    /// Whether this cluster replicates from another cluster and has no primary of its own (HA-221).
     package var isStandbyCluster: Bool { settings.isStandbyCluster }
-    /// Running as the leader of a standby cluster.
+    /// Whether this member is running as the leader of a standby cluster.
     package var isStandbyLeader: Bool { isStandbyCluster && holdsLeaderKey && running?.standby != nil }
-    /// The upstream that this member should have, running or about to start (HA-134, HA-135).
+    /// The desired upstream of this member, whether it is running or about to start (HA-134, HA-135).
     package var followTarget: FollowTarget { Following.target(self) }
 
     package func did(_ action: Action) -> Bool { facts.performed.contains(action) }
 
-    /// How long this member's lease on the leader key is still valid; zero when it is not.
+    /// The remaining validity of this member's lease, or zero if it has expired.
     package var leaseLeft: Duration {
         guard case .held(let until) = observation.lease, until > observation.now else { return .zero }
         return until - observation.now
     }
 
-    /// A primary must be stopped when the lease ends, so stopping begins this long before: long enough for a fast
-    /// stop, short enough not to give up a primary that could still renew.
+    /// How long before the lease expires the primary starts to shut down. It is long enough for a fast shutdown, and
+    /// short enough not to demote a primary that could still renew.
     package var safetyMargin: Duration { settings.safetyMargin }
 
-    /// All members that a race or a switchover has to ask: those of the last view with a leader and of the current one,
-    /// without this one (HA-095).
+    /// The other members that a leader race or switchover must query: those of the current cluster and of the last
+    /// cluster that had a leader (HA-095).
     package var others: [Member] {
         Self.others(
             cluster: cluster, last: observation.lastClusterWithLeader, me: me,
@@ -114,7 +116,7 @@ extension Situation {
     package static func others(cluster: Cluster?, last: Cluster?, me: MemberName, isFailsafe: Bool = false) -> [Member]
     {
         var known: [MemberName: Member] = [:]
-        // In failsafe mode every member in the map counts, even one without a key in the store (HA-092).
+        // In failsafe mode, every member in the map is included, even if it has no member key (HA-092).
         for (name, address) in isFailsafe ? cluster?.failsafe ?? [:] : [:] where name != me {
             var member = Member(name: name)
             member.apiURL = address
@@ -128,24 +130,26 @@ extension Situation {
         return known.values.filter { $0.apiURL != nil }.sorted { $0.name < $1.name }
     }
 
-    /// How long to wait before trying again what failed; nil when it is time.
+    /// Returns the remaining delay before a failed attempt is retried, or nil if the retry is due.
     func backoff(_ failure: Memory.Failure) -> Duration? {
         let due = failure.at + settings.loopWait
         return due > observation.now ? due - observation.now : nil
     }
 
-    /// Did `moment` pass less than `span` ago?
+    /// Whether less than `span` has passed since `moment`.
     func isWithin(_ span: Duration, of moment: Moment?) -> Bool {
         moment.map { observation.now - $0 < span } ?? false
     }
 
-    /// Gives `decision` only if another member could take over. Asks the members first if that has not happened yet.
+    /// Returns `decision` only if another member could be promoted. If the members have not been queried yet, requests
+    /// that first.
     func whenFailoverIsPossible(_ decision: @autoclosure () -> Decision?) -> Decision? {
         guard let peers = facts.peers else { return others.isEmpty ? nil : .ask(.statusOfPeers) }
         return peers.contains { mayFollowUs($0.name) && obstacle(for: $0) == nil } ? decision() : nil
     }
 
-    /// With synchronous replication only a synchronous standby may lead next, so no other member counts (HA-093).
+    /// Whether the member can become the next leader. With synchronous replication, only a synchronous standby can
+    /// (HA-093).
     private func mayFollowUs(_ name: MemberName) -> Bool {
         guard settings.isSynchronous, settings.synchronousMode == .on, let sync = cluster?.sync, !sync.isEmpty else {
             return true

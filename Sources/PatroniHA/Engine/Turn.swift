@@ -1,10 +1,11 @@
-// One turn of the loop: observe → decide → (ask or act → learn)* → settled.
+// One HA cycle: observe, then repeatedly decide, query or act, and record the result, until the rules report that
+// nothing is left to do.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The tables in the order in which they are asked. The order is part of the meaning: first whether this member may act at
-/// all, then the state of PostgreSQL, then the leader.
+/// The rule tables in evaluation order. The order is significant: first whether this member can act at all, then the
+/// state of PostgreSQL, then leadership.
 package enum Rules {
     package static let tables: [RuleTable] = [
         InheritedPromotion.table,
@@ -34,7 +35,7 @@ package enum Rules {
         Following.table,
     ]
 
-    /// The first rule that matches, in the first table that applies.
+    /// Returns the verdict of the first matching rule among the tables that apply.
     package static func verdict(_ situation: Situation, _ tables: [RuleTable] = tables) -> Verdict? {
         for place in tables.indices {
             if let verdict = tables[place].verdict(situation) { return verdict }
@@ -43,20 +44,20 @@ package enum Rules {
     }
 }
 
-/// Something the shell found out or did, given back to the turn.
+/// The result of a query or action, which the agent passes back to the HA cycle.
 package enum Learned: Sendable, Hashable, Codable {
     case peers([PeerStatus])
-    /// The members that still hear the leader.
+    /// The members that can still reach the leader.
     case hearing([MemberName])
     case upstream(UpstreamState)
     case liveness(Liveness)
-    /// The members' answers in failsafe mode, with the lease that follows from them.
+    /// The members' responses in failsafe mode, and the resulting lease.
     case failsafe(FailsafeAnswers, Lease)
-    /// Outcome of renewing or acquiring the leader key, with the lease that follows from it.
+    /// The outcome of renewing or acquiring the leader lock, and the resulting lease.
     case leaderKey(Action, LeaderKeyOutcome, Lease)
     case written(Action, WriteOutcome)
     case done(Action)
-    /// A job was called off, and this is how it ended: it may have done what it was for.
+    /// The outcome of a cancelled job, which might have succeeded before the cancellation.
     case ended(Action, JobOutcome)
 
     private enum CodingKeys: String, CodingKey {
@@ -64,14 +65,15 @@ package enum Learned: Sendable, Hashable, Codable {
     }
 }
 
-/// The state of one turn. A value: copying it and asking again gives the same answer.
+/// The state of one HA cycle. It is a value type, so a copy produces the same decisions.
 package struct Turn: Sendable, Hashable {
     package private(set) var observation: Observation
     package private(set) var memory: Memory
     package private(set) var facts = Facts()
     private var steps = 0
 
-    /// More steps than any turn needs; a turn that takes more has met a rule that does not see its own effect.
+    /// More steps than any HA cycle needs. Exceeding this means that a rule does not recognize the effect of its own
+    /// action.
     package static let maximumSteps = 40
 
     package init(_ observation: Observation, _ memory: Memory) {
@@ -82,10 +84,10 @@ package struct Turn: Sendable, Hashable {
         self.memory.look(at: self.observation)
     }
 
-    /// What to do now.
+    /// Returns the next decision.
     package mutating func next() -> Verdict { next(Rules.tables) }
 
-    /// The same with other tables, for tests and simulations that take rules away.
+    /// Returns the next decision using other tables, for tests and simulations that remove rules.
     package mutating func next(_ tables: [RuleTable]) -> Verdict {
         steps += 1
         if steps > Self.maximumSteps { return Verdict(decision: .settled(.tooManySteps), rule: "turn/too-many-steps") }
@@ -96,7 +98,7 @@ package struct Turn: Sendable, Hashable {
         return verdict
     }
 
-    /// Takes in the result, and the current time: the lease goes on running out while something is found out or done.
+    /// Records the result of a step and the current time, because the lease keeps running during the step.
     package mutating func learn(_ learned: Learned, at now: Moment? = nil) {
         if let now { observation.now = max(now, observation.now) }
         switch learned {
@@ -114,7 +116,7 @@ package struct Turn: Sendable, Hashable {
         case .written(let action, let outcome):
             facts.performed.append(action)
             if action == .claimInitialize { facts.claim = outcome }
-            // Once the key is being released, this member's lease is over, whatever the answer.
+            // The lease ends as soon as a release is attempted, regardless of the outcome.
             if action == .releaseLeaderKey { observation.lease = .none }
         case .done(let action):
             facts.performed.append(action)
@@ -126,7 +128,7 @@ package struct Turn: Sendable, Hashable {
                 memory.began(job, at: observation.now)
                 observation.job = JobUnderway(job: job, since: observation.now)
             }
-            // Flight records of older versions hold no outcome.
+            // Flight records from older versions do not contain the outcome.
             if action == .cancelJob { jobEnded(.cancelled) }
         case .ended(let action, let outcome):
             facts.performed.append(action)
@@ -141,7 +143,7 @@ package struct Turn: Sendable, Hashable {
     }
 }
 
-/// Decides from scratch: one observation, nothing found out yet.
+/// Returns the first decision of a new HA cycle for an observation.
 package func decide(_ observation: Observation, _ memory: inout Memory) -> Decision {
     var turn = Turn(observation, memory)
     let verdict = turn.next()

@@ -1,9 +1,10 @@
-// A DCS that was restored from a backup or re-created has lost changes that the members have already seen.
+// Detects that the DCS was restored from a backup or re-created, and has lost changes that members have already seen.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// What this member knew before the DCS went back in time. It applies until a leader has rewritten the keys.
+/// The state that this member had seen before the DCS was rolled back. It applies until a leader has rewritten the
+/// keys.
 package struct DCSRollback: Sendable, Hashable, Codable {
     package var systemIdentifier: SystemIdentifier?
     package var formerSync: SyncState
@@ -12,12 +13,12 @@ package struct DCSRollback: Sendable, Hashable, Codable {
     /// The newest timeline that was recorded or claimed.
     package var newestTimeline: Timeline?
     package var formerLeader: MemberName?
-    /// Until then the former leader can accept writes, although the DCS does not show its lock.
+    /// The time until which the former leader can accept writes, although the DCS does not show its lock.
     package var formerLeaseEnd: Moment?
     /// The holder of the leader lock in the restored DCS.
     package var staleLeader: MemberName?
     package var staleSyncVersion: KeyVersion?
-    /// Set if this member was the leader: until then it may take the lock back.
+    /// If this member was the leader, the time until which it can take the lock back.
     package var reclaimDeadline: Moment?
 
     private enum CodingKeys: String, CodingKey {
@@ -27,7 +28,8 @@ package struct DCSRollback: Sendable, Hashable, Codable {
 
     package init(formerSync: SyncState) { self.formerSync = formerSync }
 
-    /// A lock that anyone else has acquired since the restore is respected.
+    /// Whether this member can take the lock back from `holder`. A lock that another member acquired after the restore
+    /// is respected.
     package func allowsReclaim(from holder: MemberName?, at now: Moment) -> Bool {
         reclaimDeadline.map { now < $0 } == true && (holder == nil || holder == staleLeader)
     }
@@ -44,7 +46,7 @@ package struct RollbackDetector: Sendable, Hashable {
     private var newestTimeline: Timeline?
     private var systemIdentifier: SystemIdentifier?
     private var leader: MemberName?
-    /// Since when `leader` has held the lock, counted from the rollback at the earliest.
+    /// When `leader` acquired the lock, or when the rollback happened if that is later.
     private var leaderSince: Moment?
 
     package init() {}
@@ -52,7 +54,8 @@ package struct RollbackDetector: Sendable, Hashable {
     /// Whether `view` lacks a change that this member has read or written. This proves a rollback only if `view` was read
     /// from the DCS's quorum after this value was copied.
     package func isAhead(of view: Cluster) -> Bool {
-        // A leader deletes `successors` when etcd is full, so only an older version of that key counts.
+        // A leader deletes `successors` when etcd is full, so only an older version of that key indicates a rollback,
+        // and a missing key does not.
         let successors = view.successors.version ?? successorsVersion
         let configuration = view.configuration?.version
         return view.sync.version.precedes(sync.version) || successors.precedes(successorsVersion)
@@ -60,9 +63,9 @@ package struct RollbackDetector: Sendable, Hashable {
             || systemIdentifier != nil && view.initialize == .absent
     }
 
-    /// - Parameter reclaimDeadline: Until when this member may accept writes, if it is the leader.
+    /// - Parameter reclaimDeadline: If this member is the leader, the time until which it can accept writes.
     package mutating func recordRollback(to view: Cluster, at now: Moment, ttl: Duration, reclaimDeadline: Moment?) {
-        // After a second restore, what the first one brought back is no knowledge worth keeping.
+        // After a second restore, the stale `/sync` from the first restore must not replace the last valid one.
         let isSyncStale = rollback.map { $0.staleSyncVersion == sync.version } ?? false
         var new = DCSRollback(formerSync: isSyncStale ? rollback?.formerSync ?? sync : sync)
         new.systemIdentifier = rollback?.systemIdentifier ?? systemIdentifier
@@ -84,7 +87,7 @@ package struct RollbackDetector: Sendable, Hashable {
         recordedTimeline = view.timeline
         configurationVersion = view.configuration?.version
         systemIdentifier = view.initialize.identifier
-        // A new cluster under the same name, as after `patronictl remove`, owes nothing to the former one.
+        // A new cluster with the same name, for example after `patronictl remove`, is unrelated to the former one.
         if let systemIdentifier, systemIdentifier != rollback?.systemIdentifier ?? systemIdentifier { rollback = nil }
         if view.leaderName != leader || leaderSince == nil { (leader, leaderSince) = (view.leaderName, now) }
         guard let rollback, let leader, leader != me, !rollback.allowsReclaim(from: leader, at: now) else { return }
@@ -114,7 +117,7 @@ package struct RollbackDetector: Sendable, Hashable {
         newestTimeline = max(newestTimeline ?? timeline, timeline)
     }
 
-    /// This member is the leader, and has rewritten its keys.
+    /// Records that this member is the leader and has rewritten its keys.
     package mutating func recordRepair() { rollback = nil }
 }
 
@@ -127,6 +130,6 @@ extension KeyVersion? {
 }
 
 extension Cluster {
-    /// The newest timeline that the DCS has recorded or given to a promotion.
+    /// The newest timeline that the DCS has recorded or assigned to a promotion.
     package var newestTimeline: Timeline { Swift.max(timeline ?? Timeline(1), claimedTimeline ?? Timeline(1)) }
 }

@@ -11,14 +11,14 @@ package enum NameConflict: String, Sendable, Hashable, Codable {
     case duplicate
 }
 
-/// The evidence is the member key, because two agents that share a DCS cannot always reach each other. A running agent
-/// rewrites its key whenever the key differs from its own state. So if the key returns to another agent repeatedly, after
-/// this agent has written it, that agent is running. A single return proves nothing: it can be a delayed write of a dead
-/// agent, or a restored DCS.
+/// Detects a duplicate through the member key, because two agents that share a DCS cannot always reach each other. A
+/// running agent rewrites its key whenever the key differs from its own state. So if another agent repeatedly
+/// overwrites this agent's write, that agent is running. A single overwrite proves nothing, because it can be a delayed
+/// write from a dead agent or a restored DCS.
 package struct DuplicateDetector: Sendable, Hashable {
     /// Another agent that uses this member's name.
     package struct Report: Sendable, Hashable {
-        /// Nil for Patroni and for older builds.
+        /// The other agent's identity, or nil for Patroni and older builds.
         package var instance: AgentInstance?
         package var at: Moment
     }
@@ -27,23 +27,25 @@ package struct DuplicateDetector: Sendable, Hashable {
     package private(set) var conflict: NameConflict?
     /// The other agent that was last proven to run.
     package private(set) var report: Report?
-    /// A postmaster from before this agent shows that its predecessor ran on this host. Nil until the first cycle.
+    /// Whether a postmaster was already running when this agent started, which shows that its predecessor ran on this
+    /// host. It is nil until the first HA cycle.
     private var foundPostmaster: Bool?
     private var hasSeenDCS = false
     private var hasEverWritten = false
-    /// This agent has written the member key since it last counted a return.
+    /// Whether this agent has written the member key since it last counted an overwrite.
     private var hasWritten = false
     /// The leader lock was free, or another member's, in the last view.
     private var wasLockElsewhere = false
     private var isWaitingForOrigin = false
-    /// Until then an agent that has just acquired the lock under this name has time to publish its member key.
+    /// The deadline for an agent that has just acquired the lock under this name to publish its member key.
     private var publicationDeadline: Moment?
     private var returnCount = 0
     private var lastReturn: Report?
 
     package init(_ own: AgentInstance) { self.own = own }
 
-    /// Only the first call has an effect. It must come before this agent starts PostgreSQL.
+    /// Records whether a postmaster is running. Only the first call has an effect, and it must happen before this agent
+    /// starts PostgreSQL.
     package mutating func recordFirstStatus(_ status: ServerStatus) {
         foundPostmaster = foundPostmaster ?? status.hasPostmaster
     }
@@ -82,17 +84,19 @@ package struct DuplicateDetector: Sendable, Hashable {
         return key != nil || cluster.leader?.session != nil && !hasEverWritten
     }
 
-    /// Returns true when the key has returned to the same agent often enough to prove that it is running.
+    /// Counts an overwrite, and returns true if the same agent has overwritten the key often enough to prove that it is
+    /// running.
     private mutating func countReturn(to instance: AgentInstance?, at now: Moment, ttl: Duration) -> Bool {
         let isRepeated = lastReturn.map { $0.instance?.id == instance?.id && now - $0.at < ttl * 2 } ?? false
         returnCount = isRepeated ? returnCount + 1 : 1
         lastReturn = Report(instance: instance, at: now)
-        // A predecessor on this host can have left several writes on a slow network.
+        // Several writes from a predecessor on this host can still be in flight on a slow network.
         return returnCount >= (instance?.origin == own.origin ? 4 : 2)
     }
 
-    /// What to write into the member key, or nil to leave it alone. While another agent might hold the leader lock, its
-    /// key keeps its addresses and only gains a `contender`, which the other agent reports and removes.
+    /// Returns the value to write to the member key, or nil to leave the key unchanged. While another agent might hold
+    /// the leader lock, its key keeps its addresses and only gains a `contender`, which the other agent reports and
+    /// removes.
     package func publication(of member: Member, over stored: Member?) -> Member? {
         if conflict == .duplicate { return nil }
         if isWaitingForOrigin { return stored?.contended(by: own) }
@@ -105,7 +109,8 @@ package struct DuplicateDetector: Sendable, Hashable {
 
     package mutating func recordWrite() { (hasWritten, hasEverWritten) = (true, true) }
 
-    /// A restored member key or leader lock is not a write of another agent.
+    /// Resets the detection after a DCS rollback, because a restored member key or leader lock is not a write by
+    /// another agent.
     package mutating func recordRollback() { (hasWritten, lastReturn, wasLockElsewhere) = (false, nil, false) }
 }
 

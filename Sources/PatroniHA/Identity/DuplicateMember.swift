@@ -1,4 +1,5 @@
-// Another agent has this member's name, or might have: a cloned host, or this host before a reboot.
+// Rules for when another agent might be using this member's name, either on a cloned host or on this host before a
+// reboot.
 
 import PatroniClusterModel
 

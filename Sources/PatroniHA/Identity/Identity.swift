@@ -1,4 +1,4 @@
-// Is the database here a part of the cluster in the store?
+// Rules that check whether the local database belongs to the cluster in the DCS.
 
 import PatroniClusterModel
 
@@ -29,7 +29,7 @@ enum Identity {
                 "A replica can't tell what cluster this is to be; starting one from it may lose data (HA-031)."
             ) { now in
                 guard now.isUnlocked, !now.isPaused, now.cluster?.initialize == .absent, now.running?.standby != nil,
-                    // A standby that this agent has started itself may have been a primary before.
+                    // A replica that this agent started itself might have been a primary before.
                     now.memory.target == nil,
                     now.cluster?.lastKnownLeader(now.observation.lastClusterWithLeader) == nil
                 else { return nil }
@@ -52,6 +52,7 @@ enum Identity {
 }
 
 extension Cluster {
-    /// The last known leader. It tells a cluster that has lost its keys from one that never had a leader.
+    /// Returns the last known leader, which distinguishes a cluster that has lost its keys from one that never had a
+    /// leader.
     fileprivate func lastKnownLeader(_ last: Cluster?) -> MemberName? { leader?.name ?? last?.leader?.name }
 }

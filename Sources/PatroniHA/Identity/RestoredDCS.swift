@@ -1,4 +1,5 @@
-// The DCS was restored from a backup or re-created: the leader repairs it, and an election does not rely on it.
+// Rules for a DCS that was restored from a backup or re-created. The leader repairs it, and elections do not rely on
+// its contents.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -74,7 +75,7 @@ enum RestoredDCS {
             "Enough members of the last /sync that this member saw must respond and not be ahead of it."
         ) { now, rollback in
             guard now.settings.isSynchronous, let cluster = now.cluster else { return nil }
-            // Unless its timeline is out of date, the DCS might hold a /sync that was written after the restore.
+            // Unless its timeline is out of date, the DCS might hold a `/sync` that was written after the restore.
             let isStale = cluster.newestTimeline < rollback.newestTimeline ?? Timeline(1)
             let lists = isStale ? [rollback.formerSync] : [rollback.formerSync, cluster.sync]
             guard let list = lists.first(where: { !isConfirmed(by: $0, now) }) else { return nil }
@@ -111,6 +112,6 @@ enum RestoredDCS {
 }
 
 extension PeerStatus {
-    /// The reason not to lead when this peer is ahead.
+    /// The reason to stay out of the election when this peer is ahead.
     var reasonToDefer: Reason { answer?.isInRecovery == false ? .primaryStillAlive(name) : .peerIsAhead(name) }
 }

@@ -1,25 +1,30 @@
-// Failsafe mode: the store gives no answer, but all other members agree that this primary goes on.
+// Rules for failsafe mode, in which the primary keeps running without the DCS as long as all other members agree.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Why this can't make two primaries (HA-212 to HA-220, HA-382, HA-408):
+/// Failsafe mode cannot cause split-brain, for these reasons (HA-212 to HA-220, HA-382, HA-408):
 ///
-/// 1. A lease is a moment until which no other member can have become leader. At first it is the store's: ttl from before
-///    the last renewal was sent.
-/// 2. While it is valid, the primary asks all members that the store may list in `failsafe` ("the circle"). A member that
-///    agrees promises not to take the leader key for a ttl *from when the question came in*, which is after it was sent. If
-///    all agree, and their answers are in before the lease has ended, it is prolonged to ttl at most from before the first
-///    question was sent: until then no member of the circle takes over.
-/// 3. A member outside the circle can't take over either: it reads the store first, and finds a map without itself.
-/// 4. No member has taken over in between: until the lease ended only the store's key counted, and from its promise on each
-///    member is bound. A member that had asked the store for the key, or was promoting, does not agree. That is why the
-///    answers must be in before the lease ends: else a member could have taken over and stepped down again unnoticed.
-/// 5. An agent that has just started may have given a promise that it does not remember; so for the first ttl it races
-///    only if all others in the map report that they are no primary.
+/// 1. A lease is the time until which no other member can have become leader. Initially it comes from the DCS and lasts
+///    `ttl` from before the last renewal was sent.
 ///
-/// So when the standbys reach the store and the primary doesn't, its key expires, all members see that, and none takes the
-/// key as long as the primary goes on asking. If one member doesn't agree, the lease ends and the primary stops.
+/// 2. While the lease is valid, the primary contacts every member that the DCS might list in `failsafe`. A member that
+///    agrees promises not to acquire the leader lock for `ttl` *from when the request arrived*, which is after it was
+///    sent. If all members agree before the lease expires, it is extended to at most `ttl` from before the first
+///    request was sent. Until then, none of these members takes over.
+///
+/// 3. Any other member cannot take over either, because it reads the DCS first and finds that it is not in the map.
+///
+/// 4. No member has taken over in between. Until the lease expired, the leader lock protected the primary, and each
+///    member is bound from the time of its promise. A member that has requested the lock or is being promoted does not
+///    agree. The responses must arrive before the lease expires, because otherwise a member could have taken over and
+///    stepped down unnoticed.
+///
+/// 5. A newly started agent might have lost a promise that its predecessor made. During its first `ttl` it therefore
+///    joins the leader race only if all other members in the map report that they are not primaries.
+///
+/// If the replicas can reach the DCS and the primary cannot, the leader lock expires, but no member acquires it as long
+/// as the primary keeps sending requests. If any member does not agree, the lease expires and the primary shuts down.
 enum Failsafe {
     static let table = RuleTable(
         "failsafe", "The store said nothing about our leader key, and failsafe mode is on.", when: applies,
@@ -55,7 +60,8 @@ enum Failsafe {
         return isUndecided(now)
     }
 
-    /// A refusal by the store is an answer, and failsafe mode doesn't apply then (HA-220).
+    /// Whether the state of the leader lock is unknown. Failsafe mode does not apply if the DCS explicitly rejected the
+    /// request (HA-220).
     private static func isUndecided(_ now: Situation) -> Bool {
         if now.cluster == nil { return true }
         if case .unknown? = now.facts.renewal { return true }
@@ -63,21 +69,22 @@ enum Failsafe {
         return false
     }
 
-    /// The members' time to answer comes out of what is left of the lease: half of it, so that there is time for a
-    /// second look at the store and another round, but enough for a slow network as long as possible.
+    /// The timeout for the members' responses. It is half of the remaining lease, which leaves time to read the DCS
+    /// again and retry, but at least two seconds for a slow network while the lease allows that.
     private static func patience(_ now: Situation) -> Duration {
         let left = now.leaseLeft - now.safetyMargin
         return max(left / 2, min(.seconds(2), left))
     }
 }
 
-/// What one member of the circle answered.
+/// One member's response to a failsafe request.
 package struct FailsafeReply: Sendable, Hashable, Codable {
     package enum Answer: Sendable, Hashable, Codable {
-        /// The member's position, and how long its promise lasts; nil: its ttl, taken to be the same as this member's.
+        /// The member agrees, and reports its LSN and the duration of its promise. A nil duration means its `ttl`,
+        /// which is assumed to equal this member's.
         case accepted(LSN?, for: Duration?)
         case refused(String)
-        /// No answer, or one that can't be read.
+        /// The member did not respond, or its response was malformed.
         case silent(String)
 
         private enum CodingKeys: String, CodingKey { case accepted, refused, silent }
@@ -95,7 +102,7 @@ package struct FailsafeReply: Sendable, Hashable, Codable {
     }
 }
 
-/// The answers of one round.
+/// The responses to one round of failsafe requests.
 package struct FailsafeAnswers: Sendable, Hashable, Codable {
     package var replies: [FailsafeReply]
 
@@ -128,10 +135,11 @@ package struct FailsafeAnswers: Sendable, Hashable, Codable {
         return found
     }
 
-    /// The lease after these answers: prolonged only if all members agree and it is still valid, and never shortened.
+    /// Returns the lease after these responses. It is extended only if all members agree and it is still valid, and it
+    /// is never shortened.
     ///
-    /// The promise lasts a ttl. The lease uses only as much of it as another read of the store and another round of questions
-    /// take, retries included, so that a member that is gone (HA-408) is not covered for longer than that.
+    /// A promise lasts `ttl`. The lease uses only as much of it as another DCS read and another round of requests need,
+    /// including retries, so that the loss of a member (HA-408) takes effect within that time.
     package func prolonged(
         _ lease: Lease, askedAt sent: Moment, answeredAt now: Moment, _ settings: ClusterSettings
     ) -> Lease {

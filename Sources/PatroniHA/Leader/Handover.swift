@@ -1,14 +1,15 @@
-// A primary has written its last WAL record: may it release the leader key before the postmaster has ended?
+// Decides whether a primary that has written its last WAL record can release the leader lock before the postmaster
+// exits.
 
 import PatroniClusterModel
 import PatroniSupport
 
 /// The end of a cleanly stopped primary's WAL, from `pg_controldata` and `pg_waldump`.
 package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
-    /// Where the shutdown checkpoint stands.
+    /// The LSN of the shutdown checkpoint.
     package var location: LSN
-    /// The last record before it when that is a switch to a new segment, else the checkpoint itself. This is the position that
-    /// the store gets, because a replica may never see what follows a switch (HA-320, HA-385).
+    /// The LSN of the preceding record if that is a segment switch, otherwise of the checkpoint. This LSN is written to
+    /// the DCS, because a replica might never receive what follows a switch (HA-320, HA-385).
     package var lastPosition: LSN
 
     private enum CodingKeys: String, CodingKey { case location, lastPosition }
@@ -19,28 +20,28 @@ package struct ShutdownCheckpoint: Sendable, Hashable, Codable {
     }
 }
 
-/// Releases the leader key at the earliest safe moment: `pg_control` says "shut down", so nothing will be written any
-/// more, and a member that may lead has received everything (HA-013, HA-141). Both a graceful demotion and the end of
-/// the agent use it.
+/// Releases the leader lock at the earliest safe time: `pg_control` shows "shut down", so no more WAL is written, and
+/// an eligible member has received all WAL (HA-013, HA-141). It is used for a graceful demotion and when the agent
+/// exits.
 package struct Handover: Sendable, Hashable {
     package var me: MemberName
     package var cluster: Cluster
     package var settings: ClusterSettings
     package var checkpoint: ShutdownCheckpoint
-    /// When `pg_control` was first seen to say "shut down".
+    /// When `pg_control` first showed "shut down".
     package var since: Moment
 
     package enum Answer: Sendable, Hashable {
-        /// The member `to` has everything. Release the key now, with the position of the last record.
+        /// The member `to` has all WAL. Release the lock now and record the LSN of the last record.
         case release(to: MemberName, position: LSN)
-        /// No candidate has everything yet; ask again after this, as long as the postmaster still runs. Once it has ended,
-        /// the key is released in any case.
+        /// No candidate has all WAL yet. Query them again after this delay if the postmaster is still running. After it
+        /// has exited, the lock is released regardless.
         case askAgain(after: Duration)
-        /// There is no candidate to ask.
+        /// There is no candidate to query.
         case nobodyToAsk
     }
 
-    /// The members to ask: the candidate an operator named, else every member that may lead.
+    /// The members to query: the candidate that an operator specified, or otherwise all eligible members.
     package var candidates: [Member] {
         let candidacy = Candidacy(cluster, settings)
         return cluster.members.filter { member in
@@ -49,7 +50,7 @@ package struct Handover: Sendable, Hashable {
         }
     }
 
-    /// Judges what the candidates said at `now`.
+    /// Evaluates the status of the candidates at `now`.
     package func answer(_ peers: [PeerStatus], at now: Moment) -> Answer {
         let names = Set(candidates.map(\.name))
         if names.isEmpty { return .nobodyToAsk }
@@ -58,8 +59,8 @@ package struct Handover: Sendable, Hashable {
         return .askAgain(after: now - since < .seconds(1) ? .milliseconds(30) : .milliseconds(500))
     }
 
-    /// The candidate must be past the checkpoint's beginning: at exactly that position it lacks the checkpoint itself, and the
-    /// old primary would need a rewind afterwards. Patroni accepts that.
+    /// Whether the candidate is past the start of the checkpoint. At exactly that LSN it lacks the checkpoint record,
+    /// and the old primary would need a rewind afterwards. Patroni accepts that case.
     private func hasEverything(_ peer: PeerStatus) -> Bool {
         guard let answer = peer.answer, answer.isInRecovery, let position = answer.position else { return false }
         let candidacy = Candidacy(cluster, settings)

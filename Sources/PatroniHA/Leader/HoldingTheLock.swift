@@ -1,4 +1,4 @@
-// This member leads, and has just renewed its key (HA-034).
+// Rules for a leader that has just renewed the leader lock (HA-034).
 
 import PatroniClusterModel
 import PatroniSupport

@@ -1,4 +1,4 @@
-// The member that holds the leader key renews it before doing anything else (HA-123).
+// Rules for renewing the leader lock, which the leader does before anything else (HA-123).
 
 import PatroniClusterModel
 
@@ -82,7 +82,7 @@ enum KeepingTheLeaderKey {
         if case .unknown? = now.facts.renewal { .offline } else { .immediateWithoutKey }
     }
 
-    /// A demotion that gives the key away, or has already begun to, must not take it back by a renewal.
+    /// Whether a demotion is releasing the leader lock. A renewal must not take the lock back in that case.
     private static func givesUp(_ now: Situation) -> Bool {
         switch now.job {
         case .demote(.graceful), .demote(.toStandbyCluster): now.observation.job?.isPastReturn == true

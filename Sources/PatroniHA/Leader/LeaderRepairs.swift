@@ -1,4 +1,4 @@
-// The leader puts back what the store has lost.
+// Rules by which the leader restores keys that are missing from the DCS.
 
 import PatroniClusterModel
 
@@ -34,9 +34,9 @@ enum LeaderRepairs {
 
     private static func needsHistory(_ now: Situation, _ timeline: Timeline) -> Bool {
         guard let history = now.cluster?.history else { return timeline > Timeline(1) }
-        // A cluster that begins anew has no history (HA-327).
+        // A newly bootstrapped cluster has no history (HA-327).
         if timeline == Timeline(1) { return !history.rows.isEmpty }
-        // An operator may have chosen another timeline of that number: this one counts from now on.
+        // An operator might have promoted a different timeline with the same ID, which then replaces the recorded one.
         return history.current != timeline || now.hasTwinTimeline
     }
 }

@@ -1,4 +1,5 @@
-// This member leads a standby cluster (HA-222): a standby itself, it streams from the remote and the others stream from it.
+// Rules for the leader of a standby cluster (HA-222), which streams from the remote primary while the other members
+// stream from it.
 
 import PatroniClusterModel
 

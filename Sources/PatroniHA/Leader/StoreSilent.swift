@@ -1,4 +1,5 @@
-// The store gave no answer. The leader may be unchanged, so a primary goes on until its lease runs out.
+// Rules for when the DCS is unreachable. The leader might be unchanged, so a primary keeps running until its lease
+// expires.
 
 import PatroniClusterModel
 
@@ -49,13 +50,14 @@ enum StoreSilent {
             },
         ])
 
-    /// The server was stopped before this agent started, as by an upgrade or a power failure: both are to come back.
+    /// Whether the server was already stopped when this agent started, for example after an upgrade or a power failure.
+    /// It should then be started again.
     private static func isFoundStopped(_ now: Situation) -> Bool {
         now.memory.hasRun != true && now.leaseLeft == .zero && now.memory.bootstrap == .notOurs
     }
 
-    /// PostgreSQL accepts writes, or is about to. A cluster that is being created doesn't count: no other member has its data
-    /// yet.
+    /// Whether PostgreSQL accepts writes or is about to. A cluster that is being bootstrapped is exempt, because no
+    /// other member has its data yet.
     private static func isDangerous(_ now: Situation) -> Bool {
         now.memory.bootstrap == .notOurs && (now.mayBeWritable || now.willBeWritable)
     }

@@ -2,9 +2,9 @@
 
 import PatroniClusterModel
 
-/// A suspended server serves nobody. Normally the standbys respond, the DCS accepts a write or the lease expires, and each of
-/// these ends the suspension. None of them happens if the lease is extended while the DCS accepts no writes, or in maintenance
-/// mode.
+/// A suspended server serves no clients. The suspension normally ends when the standbys respond, the DCS accepts a
+/// write or the lease expires. None of these happens in maintenance mode, or if the lease is extended while the DCS
+/// rejects writes.
 enum Suspension {
     static let table = RuleTable(
         "suspension", "The agent has suspended PostgreSQL to prevent split-brain.",

@@ -1,4 +1,4 @@
-// The leader's side of an operator's request to move the leadership.
+// Rules by which the leader handles a switchover or manual failover request.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -60,7 +60,7 @@ enum SwitchingOver {
             },
         ])
 
-    /// The request, when it is time for it. In maintenance mode only a primary hands over.
+    /// Returns the request if it is due. In maintenance mode, only a primary hands over.
     private static func due(_ now: Situation) -> FailoverRequest? {
         guard let request = now.request, !now.isPaused || now.isPrimary else { return nil }
         guard let time = request.scheduledAt?.time else { return request }
@@ -73,13 +73,13 @@ enum SwitchingOver {
             guard now.cluster?.member(member.name) != nil else { return false }
             switch now.candidacy.obstacle(for: member.name, member.tags, chosen: request.candidate) {
             case .notChosen, .notSynchronous: return false
-            // All others are asked, and reported with what prevents them.
+            // All other members are queried, so that their obstacles can be reported.
             default: return true
             }
         }
     }
 
-    /// Every candidate with what stands against it; nil for one that can take over.
+    /// Returns each candidate's obstacle, which is nil if the candidate can be promoted.
     private static func obstacles(_ now: Situation) -> [MemberName: Obstacle?] {
         let names = Set(candidates(now).map(\.name))
         var found: [MemberName: Obstacle?] = [:]
@@ -89,7 +89,8 @@ enum SwitchingOver {
         return found
     }
 
-    /// With quorum commit the new leader must be elected: are enough voters there, the candidate among them?
+    /// Returns an obstacle if quorum commit requires an election and too few voters, including the candidate, are
+    /// reachable.
     private static func tooFewVoters(_ now: Situation) -> Obstacle? {
         guard now.request?.isSwitchover == true, RaceComparison.countsVotes(now), let sync = now.cluster?.sync else {
             return nil

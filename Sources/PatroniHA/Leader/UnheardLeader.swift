@@ -1,4 +1,4 @@
-// A leader that no standby hears any more, though it still reaches the store.
+// Rules for a leader that can reach the DCS but that no replica can reach.
 
 import PatroniClusterModel
 
@@ -42,7 +42,8 @@ enum UnheardLeader {
 
     private static func isUnheard(_ now: Situation) -> Bool { now.mayBeWritable && !now.observation.sealing.isHeard }
 
-    /// Where commits don't wait the fencer may have ended PostgreSQL by now, and the key has to go all the same.
+    /// Returns the member that has replaced this leader. With asynchronous replication the fencer might already have
+    /// terminated PostgreSQL, but the leader lock must still be released.
     private static func successor(_ now: Situation) -> MemberName? {
         guard let cluster = now.cluster else { return nil }
         if now.memory.role == .primary,
@@ -51,8 +52,8 @@ enum UnheardLeader {
             return name
         }
         guard now.mayBeWritable else { return nil }
-        // A primary stands still while /sync names its successor, whatever synchronous_mode says by now. It can't rewrite the key
-        // then, so it would stand still for ever.
+        // A primary stays suspended while `/sync` names its successor, regardless of the current `synchronous_mode`. It
+        // cannot rewrite the key in that state, so it would stay suspended forever.
         if now.observation.sealing.isReplaced, !now.settings.isSynchronous || now.running == nil,
             let name = cluster.sync.leader, !name.matches(now.me)
         {

@@ -1,14 +1,14 @@
-// Failsafe mode seen from a standby: the promise not to take over, given to a primary that has lost the store.
+// The replica's side of failsafe mode: its promise not to take over from a primary that cannot reach the DCS.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The leader named here may go on; this member doesn't take over before `until`. Only time ends a promise.
+/// This member's promise not to take over from `leader` before `until`. A promise ends only by expiring.
 package struct FailsafePromise: Sendable, Hashable, Codable {
     package var leader: MemberName
     package var connectionURL: String?
     package var apiURL: String?
-    /// Where the leader's replication slots stand (HA-214, HA-217).
+    /// The positions of the leader's replication slots (HA-214, HA-217).
     package var slots: [String: LSN]?
     package var until: Moment
 
@@ -27,7 +27,8 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
 
     package func isValid(at now: Moment) -> Bool { now < until }
 
-    /// The cluster with the leader that the store no longer names, and with the positions of its slots (HA-217).
+    /// Returns the cluster with this leader and its slot positions filled in, although the DCS no longer shows it
+    /// (HA-217).
     package func applied(to cluster: Cluster) -> Cluster {
         var result = cluster
         result.leader = Leader(name: leader)
@@ -44,7 +45,8 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
                 result.members[index].role = .primary
                 result.members[index].state = .running
             } else if member.tags.upstream != nil, let position = slots?[member.name.slotName] {
-                // The member's slot on the leader stands still. The leader's report is newer than the member's own key (HA-215).
+                // For a cascading replica, the slot position that the leader reports is more recent than the member key
+                // (HA-215).
                 result.members[index].position = position
             }
         }
@@ -52,11 +54,11 @@ package struct FailsafePromise: Sendable, Hashable, Codable {
     }
 }
 
-/// Why a member does not agree that another one goes on without the store.
+/// Why a member rejects another member's request to continue without the DCS.
 package enum FailsafeRefusal: Sendable, Hashable {
-    /// This member leads, or is about to (API-203).
+    /// This member is the leader or is about to become it (API-203).
     case leadsItself
-    /// This member knows of another leader, which may still lead.
+    /// This member has seen another leader, which might still be running.
     case otherLeader(MemberName)
 
     package var text: String {
@@ -67,17 +69,18 @@ package enum FailsafeRefusal: Sendable, Hashable {
     }
 }
 
-/// What this member knows about failsafe mode at one moment.
+/// This member's current failsafe state.
 package struct FailsafeView: Sendable, Hashable, Codable {
-    /// The members to ask before going on without the store; nil: this member is not in the map and can't go on without it.
+    /// The members that must agree before this member continues without the DCS. It is nil if this member is not in the
+    /// failsafe map and therefore cannot continue.
     package var circle: [MemberName: String]?
-    /// What this member has promised to another.
+    /// This member's promise to another member.
     package var promise: FailsafePromise?
-    /// The member that held the leader key when the store was last read, and when that was.
+    /// The holder of the leader lock at the last DCS read, and the time of that read.
     package var lastLeader: Sighting?
-    /// Since when the agent runs. It doesn't know the promises that an earlier agent gave.
+    /// When the agent started. It has no record of the promises that an earlier agent made.
     package var startedAt: Moment?
-    /// Members that have told this agent that they no longer lead, and that earlier promises to them no longer count.
+    /// The members that have notified this agent that they stepped down, which voids earlier promises to them.
     package var left: [MemberName]?
 
     private enum CodingKeys: String, CodingKey { case circle, promise, lastLeader, startedAt, left }
@@ -104,7 +107,8 @@ package struct FailsafeView: Sendable, Hashable, Codable {
         self.startedAt = startedAt
     }
 
-    /// The store as the rules see it: where it names no leader, the member that holds this member's promise leads (HA-019).
+    /// Returns the DCS state for the rules. If there is no leader lock, the member that holds this member's promise is
+    /// treated as the leader (HA-019).
     func applied(to store: StoreView, me: MemberName, at now: Moment) -> StoreView {
         guard case .cluster(let cluster) = store, cluster.isUnlocked, let promise, promise.isValid(at: now),
             promise.leader != me
@@ -121,13 +125,13 @@ extension Situation {
         return promise.leader
     }
 
-    /// May `asker` go on without the store? Nil: yes (HA-216). `isTakingTheKey`: a request for the leader key is under
-    /// way, and its result is not known yet.
+    /// Returns why `requester` cannot continue without the DCS, or nil if it can (HA-216). `isAcquiringLock` is true
+    /// while this member's own request for the leader lock is pending.
     package func failsafeRefusal(to asker: MemberName, isTakingTheKey: Bool) -> FailsafeRefusal? {
         if asker == me || isTakingTheKey || mayBeWritable || willBeWritable { return .leadsItself }
         if leaseLeft > .zero || holdsLeaderKey { return .leadsItself }
         if let promised = promisedTo, promised != asker { return .otherLeader(promised) }
-        // A member that was seen with the leader key may have renewed it a moment before.
+        // A member that was seen with the leader lock might have renewed it just before.
         if let last = observation.failsafe.lastLeader, last.name != asker, isWithin(settings.ttl, of: last.at) {
             return last.name == me ? .leadsItself : .otherLeader(last.name)
         }

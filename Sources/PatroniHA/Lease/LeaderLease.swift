@@ -1,61 +1,65 @@
-// The lease on the leader key. It alone decides until when this member may accept writes, which keeps two primaries apart.
+// The lease on the leader lock. It alone determines how long this member can accept writes, and so prevents
+// split-brain.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Takes in every event about the leader key and gives four answers; no other code computes them:
+/// Tracks every event that concerns the leader lock, and is the only place that computes these four values:
 ///
-/// - ``claim``: what this member believes about the leader key. The rules decide by it.
-/// - ``limitForTasks``: until when a task may make a primary, or keep one.
-/// - ``deadline``: when the guards end a PostgreSQL that still writes here, even if the agent can't.
-/// - ``alarm``: the same for a guard that can only reset the whole machine. It also guards a primary that no member could
-///   replace, and must not go on counting where no write is possible any more (HA-170, HA-293).
+/// - ``claim``: this member's view of its lease, which the rules use.
+/// - ``limitForJobs``: the time until which a job can create or keep a primary.
+/// - ``deadline``: when the guards terminate a writable PostgreSQL, even if the agent cannot.
+/// - ``watchdogDeadline``: the same for a guard that can only reset the host. It also covers a primary that no member
+///   could replace, and must be disabled once no write is possible (HA-170, HA-293).
 ///
-/// A lease counts from before its request was sent, so it ends before the store's own count does (HA-382).
+/// A lease is measured from before its request was sent, so it expires before the lock does in the DCS (HA-382).
 package struct LeaderLease: Sendable, Hashable {
     package private(set) var claim = Lease.none
-    /// What the last race for the leader key was decided by, until the race is over.
+    /// The state on which the last leader race was decided. It is kept until the race is over.
     package private(set) var race: RaceBasis?
-    /// This member's promise to another leader not to take the key.
+    /// This member's promise to another leader not to acquire the lock.
     package private(set) var promise: FailsafePromise?
-    /// Nil: not set yet. A primary that an earlier agent has left running still ends with that agent's lease.
+    /// The fencing deadline, or nil if it has not been set yet. Until then, a primary left running by an earlier agent
+    /// is fenced when that agent's lease expires.
     package private(set) var deadline: Limit?
     package private(set) var alarm = Limit.unlimited
 
-    /// Grows whenever the claim is given up. An answer to an earlier question is about a key that this member no longer holds.
+    /// Incremented whenever the claim is given up, so that responses to earlier requests can be ignored.
     private var life = 0
-    /// How many releases of the key are under way: until they end the key must not be requested.
+    /// The number of pending lock releases. The lock must not be requested until they have finished.
     private var releases = 0
     private var questions = 0
-    /// The validity that the store granted last.
+    /// The lease duration that the DCS last granted.
     private var granted: Duration?
 
-    /// In maintenance mode no other member takes over, and no primary is stopped.
+    /// Whether maintenance mode is on. No other member takes over then, and no primary is stopped.
     package var isPaused = false { didSet { follow() } }
-    /// A member that has always been alone can't be replaced. Other members may be away for long and come back at any moment, so
-    /// the agent keeps this beside the data. Nil: not known yet.
+    /// Whether the cluster has ever had other members, or nil if that is not known yet. A sole member cannot be
+    /// replaced. Other members can return after a long absence, so the agent persists this flag next to the data.
     package private(set) var hasOthers: Bool?
-    /// Until the store has answered, a running standby may be an earlier agent's unfinished promotion.
+    /// Whether the DCS has been read. Until then, a running replica might have a pending promotion from an earlier
+    /// agent.
     private var hasSeenStore = false
-    /// PostgreSQL accepts writes, or will as soon as the key has made a primary of it.
+    /// Whether PostgreSQL accepts writes, or will once the leader lock leads to its promotion.
     private var mayWrite = true
-    /// PostgreSQL runs as a standby, and no task is changing that.
+    /// Whether PostgreSQL is running as a replica and no job is changing that.
     private var isStandby = false
-    /// PostgreSQL was stopped and is started as a standby, which can take longer than the lease lasts. Nothing writes here until
-    /// a connection shows its role, or another task begins.
+    /// Whether a stopped PostgreSQL is being started as a replica, which can take longer than the lease. No writes are
+    /// assumed until a connection shows its role or another job starts.
     private var comesBackAsStandby = false
-    /// PostgreSQL is stopping and has written its last WAL record; it may go on archiving for long.
+    /// Whether PostgreSQL is shutting down and has written its last WAL record. Archiving can continue long after that.
     private var hasWrittenLast = false
-    /// The task that is under way.
+    /// The running job.
     private var task: Job?
-    /// PostgreSQL has been told to promote, and is meant to go through with it. The promotion may not be complete yet.
+    /// Whether PostgreSQL has received a promotion request that has not been cancelled. The promotion might not be
+    /// complete yet.
     package private(set) var isPromotionTold = false
-    /// Until when all other members have agreed that this primary goes on without the store.
+    /// The time until which all other members have agreed that this primary continues without the DCS.
     package private(set) var agreedUntil: Moment?
 
     package init() {}
 
-    /// How long something may go on.
+    /// An optional deadline.
     package enum Limit: Sendable, Hashable {
         case unlimited
         case until(Moment)
@@ -63,9 +67,9 @@ package struct LeaderLease: Sendable, Hashable {
         package var end: Moment? { if case .until(let end) = self { end } else { nil } }
     }
 
-    // MARK: answers
+    // MARK: Deadlines
 
-    /// Creating a cluster needs no lease: no other member has its data.
+    /// The deadline for the running job. A bootstrap needs no lease, because no other member has the data yet.
     package var limitForTasks: Limit {
         let isFree =
             switch task {
@@ -77,73 +81,77 @@ package struct LeaderLease: Sendable, Hashable {
         return if case .held(let end) = claim { .until(end) } else { .until(Moment(nanoseconds: 0)) }
     }
 
-    /// The deadline that the guards have to be told after a change; nil: nothing new.
+    /// Returns the deadline to pass to the guards after a change, or nil if there is nothing to update.
     ///
-    /// A lease can run out while it doesn't count: in maintenance mode, for a standby, for a member without others. When it
-    /// counts again, because the store is back, its end doesn't mean that the primary was replaced, and this agent is there to
-    /// renew the key or to stop. So the agent gets one turn before the guards end PostgreSQL.
+    /// A lease can expire while it is not enforced: in maintenance mode, on a replica, or on a sole member. When it is
+    /// enforced again because the DCS is back, its expiry does not mean that the primary was replaced, and this agent
+    /// can still renew the lock or stop PostgreSQL. The agent therefore gets one HA cycle before the guards terminate
+    /// PostgreSQL.
     package func news(since old: LeaderLease, at now: Moment) -> Limit? {
         guard case .until(let end)? = deadline, end <= now else { return deadline }
         if deadline == old.deadline { return nil }
         return old.deadline == .unlimited && !makesPrimary ? .until(now + Self.oneTurn) : deadline
     }
 
-    /// The longest turn, with every slow step in it.
+    /// The maximum duration of an HA cycle in which every step is slow.
     static let oneTurn: Duration = .seconds(10)
 
-    /// A task that makes a primary needs a lease that is still valid, and gets no extra turn.
+    /// Whether the running job creates a primary. Such a job needs a valid lease and gets no extra HA cycle.
     private var makesPrimary: Bool { task == .promote || task == .start(.primary) }
 
     package func isValid(at now: Moment) -> Bool { claim.isValid(at: now) }
-    /// Some stores promise less than the ttl. Then the key is renewed more often than the loop turns, so that an answer may
-    /// be as late as with other stores. Nil: no need.
+    /// Returns a shorter renewal interval if the DCS grants less than `ttl`, so that a response can be as late as with
+    /// other backends. Returns nil if one renewal per HA cycle is enough.
     package func renewalPause(ttl: Duration) -> Duration? {
         guard case .held = claim, let granted, granted < ttl else { return nil }
         return granted / 3
     }
     package var isReleasing: Bool { releases > 0 }
-    /// A request for the leader key is under way: this member may hold the key at any moment.
+    /// Whether a request for the leader lock is pending, so that this member could become its holder at any time.
     package var isAsking: Bool { questions > 0 }
 
-    /// The leader that this member lets go on without the store.
+    /// Returns the leader that this member allows to continue without the DCS.
     package func promisedLeader(at now: Moment, me: MemberName) -> MemberName? {
         guard let promise, promise.isValid(at: now), promise.leader != me, !isValid(at: now) else { return nil }
         return promise.leader
     }
 
-    // MARK: the leader key
+    // MARK: Leader lock
 
-    /// A question about the leader key, as it was sent.
+    /// The state of the lease when a request about the leader lock was sent.
     package struct Question: Sendable, Hashable {
         package let sent: Moment
-        /// This member held a valid lease when it asked.
+        /// Whether this member held a valid lease when it sent the request.
         package let wasHeld: Bool
         fileprivate let life: Int
     }
 
-    /// Called before every request for the key. Nil: it must not be sent, as the key is being released or was promised.
+    /// Must be called before every request for the lock. Returns nil if the request is not allowed, because the lock is
+    /// being released or a failsafe promise applies.
     package mutating func askForKey(at now: Moment, me: MemberName) -> Question? {
         if isReleasing || promisedLeader(at: now, me: me) != nil { return nil }
         questions += 1
         return question(at: now)
     }
 
-    /// The same for a key that is free. `cluster`: what the votes were counted by, whether the answer comes or not.
+    /// Begins a request for a free lock. `cluster` is the state on which the race was decided, and it is recorded
+    /// whether or not a response arrives.
     package mutating func race(by cluster: Cluster?, at now: Moment, me: MemberName) -> Question? {
         guard let question = askForKey(at: now, me: me) else { return nil }
         race = RaceBasis(cluster)
         return question
     }
 
-    /// Called before the members are asked whether this primary may go on.
+    /// Captures the lease state before a failsafe request is sent to the other members.
     package func question(at now: Moment) -> Question {
         Question(sent: now, wasHeld: isValid(at: now), life: life)
     }
 
-    /// Called after every answer, and when none came. Nil: the claim was given up meanwhile, so the answer no longer counts.
+    /// Must be called after every request, even if there was no response. Returns nil if the claim was given up in the
+    /// meantime, in which case the response is ignored.
     ///
-    /// The lease never lasts longer than `ttl`, even if the store grants more: the other members count by `ttl` when the store is
-    /// silent.
+    /// The lease never exceeds `ttl`, even if the DCS grants more, because the other members assume `ttl` while the DCS
+    /// is unreachable.
     package mutating func learn(
         _ answer: LeaderKeyAnswer, of question: Question, ttl: Duration
     ) -> LeaderKeyOutcome? {
@@ -158,7 +166,7 @@ package struct LeaderLease: Sendable, Hashable {
             claim = .none
             race = nil
         case .unknown:
-            // The request may have reached the store all the same, and have shortened the lease if ttl is lower than before.
+            // The request might still have reached the DCS, and would have shortened the lease if `ttl` was lowered.
             let end = question.sent + min(granted ?? ttl, ttl)
             if case .held(let until) = claim { claim = .held(until: min(until, end)) }
         }
@@ -166,32 +174,33 @@ package struct LeaderLease: Sendable, Hashable {
         return answer.outcome
     }
 
-    /// Ends the claim. Answers that are still to come can't renew it.
+    /// Gives up the claim. Responses to pending requests cannot renew it.
     package mutating func giveUp() {
         claim = .none
         life += 1
     }
 
-    /// The key is being released.
+    /// Records that a release of the lock has started.
     package mutating func release() {
         releases += 1
         giveUp()
     }
 
-    /// The release has ended: the key is gone, or will expire. Without an answer from the store the race stays as it was.
+    /// Records that a release has finished, so the lock is gone or will expire. If the DCS did not respond, the race
+    /// state is kept.
     package mutating func released(_ outcome: WriteOutcome) {
         releases -= 1
         if case .unknown = outcome { return }
         race = nil
     }
 
-    // MARK: without the store
+    // MARK: Failsafe mode
 
-    /// The members' answers to the question whether this primary may go on. Returns the claim that follows.
+    /// Records the members' responses to a failsafe request and returns the resulting claim.
     package mutating func learn(
         _ answers: FailsafeAnswers, of question: Question, at now: Moment, _ settings: ClusterSettings
     ) -> Lease {
-        // The claim was given up meanwhile: the agreement is about a lease that no longer exists.
+        // The claim was given up in the meantime, so the responses refer to a lease that no longer exists.
         guard question.life == life else { return .none }
         claim = answers.prolonged(claim, askedAt: question.sent, answeredAt: now, settings)
         if answers.areUnanimous, case .held(let end) = claim { agreedUntil = end }
@@ -199,12 +208,12 @@ package struct LeaderLease: Sendable, Hashable {
         return claim
     }
 
-    /// The promise is stored before it is sent.
+    /// Records a promise. This must happen before the promise is sent.
     package mutating func promise(_ promise: FailsafePromise) { self.promise = promise }
 
-    // MARK: the race
+    // MARK: Leader race
 
-    /// Takes in a view of the store.
+    /// Records the cluster state that was read from the DCS.
     package mutating func look(at cluster: Cluster, me: MemberName) {
         hasSeenStore = true
         race?.look(at: cluster, me: me)
@@ -215,7 +224,7 @@ package struct LeaderLease: Sendable, Hashable {
         follow()
     }
 
-    /// An earlier agent of this member has seen other members.
+    /// Records that an earlier agent of this member has seen other members.
     package mutating func hasHadOthers() {
         hasOthers = true
         follow()
@@ -225,12 +234,12 @@ package struct LeaderLease: Sendable, Hashable {
     package mutating func syncIsOurs() { race?.syncIsOurs() }
     package mutating func tookOver(_ state: SyncState, from old: SyncState) { race?.tookOver(state, from: old) }
 
-    /// A race is over when its winner leads as the cluster wants it to.
+    /// Ends the race, because its winner now has the role that the cluster requires of its leader.
     package mutating func leads(at now: Moment) {
         if race?.canEnd == true, isValid(at: now) { race = nil }
     }
 
-    // MARK: what happens beside it
+    // MARK: Jobs and server state
 
     package mutating func begins(_ task: Job) {
         (self.task, isPromotionTold) = (task, false)
@@ -244,10 +253,11 @@ package struct LeaderLease: Sendable, Hashable {
 
     package mutating func promotionIsTold() { isPromotionTold = true }
 
-    /// The rules end the task. A promotion is bound to the lease again, so that it stops its server in maintenance mode too.
+    /// Records that the rules cancelled the job. A promotion is subject to the lease again, so it stops its server even
+    /// in maintenance mode.
     package mutating func taskIsCalledOff() { isPromotionTold = false }
 
-    /// The next look at PostgreSQL shows the task's result; until then PostgreSQL may be a primary.
+    /// Records that a job has ended. PostgreSQL is treated as a possible primary until the next observation.
     package mutating func ends(_ task: Job) {
         if self.task != task { return }
         self.task = nil
@@ -255,10 +265,10 @@ package struct LeaderLease: Sendable, Hashable {
         follow()
     }
 
-    /// Takes in a look at PostgreSQL. The deadline of a lease that was given up stays until nothing writes here any more: without
-    /// a lease no task can change that.
+    /// Records the observed state of PostgreSQL. The deadline of a released lease stays until the server can no longer
+    /// write, and no job can change that without a lease.
     package mutating func look(at server: ServerStatus, mayWrite: Bool = true, isStopping: Bool = false) {
-        // While PostgreSQL is being stopped, an answer may be older than its last WAL record.
+        // During a shutdown, a query result can be older than the last WAL record.
         if server == .stopped || server.running != nil && !isStopping { hasWrittenLast = false }
         self.mayWrite = mayWrite
         isStandby = server.running.map { !$0.isPrimary } ?? false
@@ -266,7 +276,8 @@ package struct LeaderLease: Sendable, Hashable {
         if claim != .none { return follow() }
         switch server {
         case .stopped: leaveServerAlone()
-        // An earlier agent may have told this standby to promote: its deadline stays until the store shows who leads.
+        // An earlier agent might have requested this replica's promotion, so its deadline stays until the DCS has been
+        // read.
         case .running(let running) where !running.isPrimary && (hasSeenStore || deadline != nil): leaveServerAlone()
         case .running, .starting, .unresponsive: break
         }
@@ -277,7 +288,7 @@ package struct LeaderLease: Sendable, Hashable {
         alarm = .unlimited
     }
 
-    /// A server that the agent leaves running on purpose must not be ended by the guards.
+    /// Removes both deadlines, so that the guards do not terminate a server that the agent deliberately leaves running.
     package mutating func leaveServerAlone() { (deadline, alarm) = (.unlimited, .unlimited) }
 
     private mutating func follow() {
@@ -285,7 +296,7 @@ package struct LeaderLease: Sendable, Hashable {
         if isPaused { (deadline, alarm) = (deadline ?? .unlimited, .unlimited) }
         guard case .held(let end) = claim else { return }
         alarm = isPaused || hasWrittenLast || comesBackAsStandby || !mayWrite ? .unlimited : .until(end)
-        // A standby, or a standby cluster's leader, may outlive its lease: it accepts no writes.
+        // A replica or a standby leader can outlive its lease, because it accepts no writes.
         let isHarmless = comesBackAsStandby || isStandby && task != .promote
         deadline = isPaused || hasOthers == false || isHarmless ? .unlimited : .until(end)
     }

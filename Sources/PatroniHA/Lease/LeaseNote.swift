@@ -1,14 +1,14 @@
-// What an agent leaves beside the data for its successor, in case the store is away then.
+// The lease that an agent persists next to the data, so that its successor can use it if the DCS is unreachable.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// No other member can have become the leader before `until`. That also holds for this member's next agent: until then it may
-/// go on as this one would, with the lease and by asking the other members in failsafe mode.
+/// No other member can have become the leader before `until`. This member's next agent can therefore continue until
+/// then, using the lease and failsafe mode just as this agent would.
 package struct LeaseNote: Sendable, Hashable {
     package var member: MemberName
     package var until: Moment
-    /// All members that the store may list in `failsafe`, without this one; nil: it is not known to list this member.
+    /// The other members that the DCS might list in `failsafe`, or nil if this member is not known to be listed.
     package var circle: [MemberName: String]?
 
     package init(member: MemberName, until: Moment, circle: [MemberName: String]?) {
@@ -17,7 +17,8 @@ package struct LeaseNote: Sendable, Hashable {
         self.circle = circle
     }
 
-    /// `boot`: identifies the machine's run. Moments count from its beginning and mean nothing after a reboot.
+    /// Serializes the lease. `boot` identifies the host's current boot, because a ``Moment`` is meaningless after a
+    /// reboot.
     package func text(boot: String) -> String {
         var object: JSONObject = [
             "member": .string(member.text), "boot": .string(boot), "until": .int(until.nanoseconds),
@@ -29,7 +30,8 @@ package struct LeaseNote: Sendable, Hashable {
         return object.text()
     }
 
-    /// Nil: the note is another member's whose data were copied, is older than the machine's start, or can't be read.
+    /// Returns nil if the text is malformed, is from an earlier boot, or belongs to another member whose data was
+    /// copied.
     package init?(_ text: String, of member: MemberName, boot: String) {
         guard let object = (try? JSON.parse(text))?.object, object["member"]?.string == member.text,
             object["boot"]?.string == boot, let until = object["until"]?.int

@@ -1,31 +1,33 @@
-// From the leader key to a writable primary: which step comes when, and what a failure of each means.
+// The steps from acquiring the leader lock to a writable primary, and how a failure of each step is handled.
 
 import PatroniClusterModel
 
-/// A promotion as a value: ask ``next()`` what to do, do it, tell ``learn(_:)``, until ``Step/finished(_:)``.
+/// A state machine for a promotion. Call ``next()``, perform the step, and pass the result to ``record(_:)``, until the
+/// step is ``Step/finished(_:)``.
 ///
-/// Order: the guards first, so that there is never a primary without them; then the operator's script; then the store once
-/// more, as this machine may have stood still since the votes were counted; `/sync` before the promotion, so that no commit
-/// is acknowledged that the next election would lose (HA-189); a number for the new timeline; PostgreSQL last.
+/// The guards are armed first, so that there is never a primary without them. Then the operator's script runs. The DCS
+/// is checked again, because this host might have been frozen since the election. `/sync` is written before the
+/// promotion, so that no commit is acknowledged that the next election would lose (HA-189). Finally a timeline ID is
+/// reserved and PostgreSQL is promoted.
 package struct Promotion: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
-        /// The guards that end a primary with its lease must be active before there is a primary.
+        /// Arm the guards that fence a primary when its lease expires. They must be active before the promotion.
         case armGuards
-        /// The operator's `pre_promote`.
+        /// Run the operator's `pre_promote` script.
         case runScript
-        /// Has another member led since the votes were counted?
+        /// Check in the DCS whether another member has been the leader since the election.
         case askStore
-        /// Written only if `/sync` is still the version that the votes were counted by.
+        /// Write `/sync` if it still has the version that the election was based on.
         case writeSync(SyncState, ifVersion: KeyVersion?)
-        /// The standbys that the first commit waits for; nil: what the operator configured.
+        /// Set the standbys that the first commit waits for. Nil selects the operator's configured value.
         case setNames(SynchronousNames?)
-        /// The store gives each timeline number to one promotion only.
+        /// Reserve a timeline ID. The DCS assigns each ID to only one promotion.
         case claimTimeline
         case promote(TimelineClaim)
-        /// PostgreSQL was told to promote and did not succeed: it must not become a primary later.
+        /// Stop PostgreSQL after a failed promotion request, so that it cannot become a primary later.
         case stopServer
         case releaseKey
-        /// Before another attempt: the store or PostgreSQL has just failed.
+        /// Wait before another attempt, because the DCS or PostgreSQL has just failed.
         case pause(Duration)
         case finished(Ending)
 
@@ -35,7 +37,7 @@ package struct Promotion: Sendable, Hashable {
         }
         private enum WriteSyncCodingKeys: String, CodingKey { case _0, ifVersion }
 
-        /// Steps that make a primary, or write in the name of one, need a valid lease.
+        /// Whether the step needs a valid lease because it creates a primary or writes on behalf of one.
         package var needsLease: Bool {
             switch self {
             case .askStore, .writeSync, .claimTimeline, .promote: true
@@ -50,11 +52,12 @@ package struct Promotion: Sendable, Hashable {
         case guardsMissing(String)
         case scriptEnded
         case scriptFailed(String)
-        /// No other member has led since. Carries how commits are confirmed now, and `/sync` as it was.
+        /// No other member has been the leader since the election. The value holds the current replication mode and
+        /// `/sync` as of the election.
         case nobodyHasLed(Terms)
         case somebodyHasLed(String)
         case storeSilent(StoreFailure)
-        /// `isOurs`: after a conflict the key already says what this member wanted to write.
+        /// `isOurs` is true if the write conflicted but the key already has the intended value.
         case syncWritten(WriteOutcome, isOurs: Bool)
         case namesSet
         case namesNotSet(String)
@@ -66,7 +69,7 @@ package struct Promotion: Sendable, Hashable {
         case serverNotStopped(String)
         case keyReleased
         case paused
-        /// The lease has ended, or the task was called off.
+        /// The lease has expired or the job was cancelled.
         case refused(String)
 
         private enum CodingKeys: String, CodingKey {
@@ -78,15 +81,15 @@ package struct Promotion: Sendable, Hashable {
         private enum PromotionFailedCodingKeys: String, CodingKey { case _0, wasTold }
     }
 
-    /// What decides which standbys the first commit waits for.
+    /// The inputs that determine which standbys the first commit waits for.
     package struct Terms: Sendable, Hashable, Codable {
         package var me: MemberName
         package var isSynchronous: Bool
         package var isQuorum: Bool
         package var isStrict: Bool
-        /// What `/sync` said when the votes were counted.
+        /// The contents of `/sync` at the time of the election.
         package var sync: SyncState
-        /// PostgreSQL 10 and newer.
+        /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do.
         package var canWaitForAny: Bool
 
         private enum CodingKeys: String, CodingKey { case me, isSynchronous, isQuorum, isStrict, sync, canWaitForAny }
@@ -100,18 +103,18 @@ package struct Promotion: Sendable, Hashable {
             self.canWaitForAny = canWaitForAny
         }
 
-        /// With priorities only the new primary counts as synchronous at first; with quorum commit the other voters stay, and
-        /// the old leader is not among them (HA-189, HA-190, HA-195).
+        /// The synchronous state after the takeover. In priority mode, only the new primary is listed at first. With
+        /// quorum commit, the other voters stay listed, but the old leader does not (HA-189, HA-190, HA-195).
         var takeover: QuorumTakeover {
             isQuorum
                 ? QuorumTakeover(sync, me: me)
                 : QuorumTakeover(SyncState(leader: me, standbys: [], version: sync.version), me: me)
         }
 
-        /// What `/sync` is to say before the promotion.
+        /// The value to write to `/sync` before the promotion.
         package var nextSync: SyncState { takeover.sync }
 
-        /// Whether the very first commit must wait for a standby: strict mode requires it, or `/sync` lists standbys.
+        /// Whether the very first commit must wait for a standby, because strict mode is on or `/sync` lists standbys.
         var needsNames: Bool { isStrict || !takeover.sync.standbys.isEmpty }
 
         package var names: SynchronousNames {
@@ -124,7 +127,7 @@ package struct Promotion: Sendable, Hashable {
 
     package enum Ending: Sendable, Hashable, Codable {
         case succeeded
-        /// The race begins anew: nothing is wrong with this server.
+        /// The leader race starts again. This server is not at fault.
         case postponed(String)
         case failed(String)
 
@@ -133,15 +136,15 @@ package struct Promotion: Sendable, Hashable {
 
     private var step = Step.armGuards
     private var terms: Terms?
-    /// How the promotion ends once the key is released.
+    /// The outcome to report after the remaining cleanup steps.
     private var ending = Ending.succeeded
 
     package init() {}
 
-    /// What to do now. Asking again gives the same answer.
+    /// Returns the next step. Calling it again returns the same step.
     package func next() -> Step { step }
 
-    /// Takes in the result of a step. Events that come too late change nothing.
+    /// Records the result of a step. Late events are ignored.
     package mutating func learn(_ event: Event) {
         switch (step, event) {
         case (.finished, _): break
@@ -170,15 +173,15 @@ package struct Promotion: Sendable, Hashable {
             ending = .failed(why)
             step = wasTold ? .stopServer : .finished(ending)
         case (.stopServer, .serverStopped): step = .releaseKey
-        // The key must stay: this server may still become a primary.
+        // The leader lock must be kept, because this server might still become a primary.
         case (.stopServer, .serverNotStopped): step = .finished(ending)
         case (.releaseKey, .keyReleased), (.pause, .paused): step = .finished(ending)
         default: break
         }
     }
 
-    /// If another member has changed `/sync` since the race, this one may no longer be synchronous: no promotion, the race
-    /// begins anew.
+    /// Handles the outcome of writing `/sync`. If another member changed it since the race, this member might no longer
+    /// be synchronous, so the promotion is abandoned and the race starts again.
     private mutating func syncWritten(_ outcome: WriteOutcome, _ isOurs: Bool) {
         switch outcome {
         case .written: step = .setNames(terms?.names)

@@ -1,38 +1,40 @@
-// What a race for the leader key was decided by, compared with the store's state right before the promotion.
+// The state on which a leader race was decided, for comparison with the DCS just before the promotion.
 
 import PatroniClusterModel
 
-/// The winner of the leader key may have stood still since it read the store: others may have led meanwhile and stopped again.
+/// The winner of a race might have been frozen since it read the DCS, and other members might have been the leader in
+/// the meantime.
 ///
-/// A basis belongs to one win and the promotion that follows at once. When the winner leads as the cluster wants it to, as a
-/// primary or as a standby leader, the race is over. A later promotion is decided by the state at that time, and positions
-/// that the leader has reported meanwhile are its own.
+/// A basis applies to one race and the promotion that directly follows. The race is over when the winner runs as a
+/// primary or standby leader, as the cluster requires. A later promotion uses the state at that time, and any LSN
+/// reported in between is the leader's own.
 package struct RaceBasis: Sendable, Hashable {
-    /// Values in the store that only a leader changes.
+    /// The values in the DCS that only a leader changes.
     private struct Traces: Sendable, Hashable {
         var timeline: Timeline?
         var position: LSN?
     }
 
-    /// Nil once it is certain that no other member has led since.
+    /// The values at the time of the race. They are cleared once it is certain that no other member has been the leader
+    /// since.
     private var traces: Traces?
-    /// What `/sync` said when the votes were counted; nil once this member has written it itself.
+    /// The contents of `/sync` at the time of the race, or nil after this member has written the key.
     package private(set) var sync: SyncState?
-    /// What `/sync` says since the key was won together with it.
+    /// The value written to `/sync` together with the leader lock in a takeover.
     package private(set) var taken: SyncState?
-    /// A later view of the store shows that this member holds the key.
+    /// Whether a later DCS read has shown that this member holds the lock.
     private var isConfirmed = false
 
-    /// `cluster`: what the race is decided by.
+    /// Creates the basis from the cluster state on which the race is decided.
     package init(_ cluster: Cluster?) {
         traces = Traces(timeline: cluster?.timeline, position: cluster?.status.position)
         sync = cluster?.sync
     }
 
-    /// The store must be asked whether another member has led since.
+    /// Whether the DCS must be checked for an intervening leader.
     package var isDoubtful: Bool { traces != nil }
 
-    /// What another leader has changed since; nil when none can have led.
+    /// Describes what another leader has changed since the race, or returns nil if there cannot have been one.
     package func change(in cluster: Cluster) -> String? {
         func text(_ value: (some CustomStringConvertible)?) -> String { value.map { "\($0)" } ?? "unknown" }
         guard let traces else { return nil }
@@ -45,24 +47,24 @@ package struct RaceBasis: Sendable, Hashable {
         return nil
     }
 
-    /// No other member has led since, and none can while this member holds the key.
+    /// Records that no other member has been the leader since the race. None can be while this member holds the lock.
     package mutating func nobodyHasLed() { traces = nil }
 
-    /// `/sync` was still the version that the votes were counted by. A new leader writes it before anything else, so none has
-    /// led. `old`: `/sync` as the votes were counted by.
+    /// Records a takeover that replaced `old`, the `/sync` on which it was decided. A new leader writes `/sync` first,
+    /// so the unchanged version proves that there was no intervening leader.
     package mutating func tookOver(_ state: SyncState, from old: SyncState) {
         (taken, traces, sync) = (state, nil, old)
     }
 
-    /// `/sync` says from now on what this member has written.
+    /// Records that this member has written `/sync`.
     package mutating func syncIsOurs() { sync = nil }
 
-    /// Takes in a later view of the store.
+    /// Records a later DCS read.
     package mutating func look(at cluster: Cluster, me: MemberName) {
         if cluster.leader?.name == me { isConfirmed = true }
     }
 
-    /// Is the race over now that the winner leads? Not in the turn that won: its view is older than the win, and the cluster
-    /// may want something else of its leader by now.
+    /// Whether the race can end. It cannot end in the HA cycle that won it, because that cycle's view predates the win
+    /// and the cluster might now require a different role of its leader.
     package var canEnd: Bool { isConfirmed }
 }

@@ -1,21 +1,21 @@
-// The number of the timeline that a promotion begins.
+// Reserves the ID of the timeline that a promotion creates.
 
 import PatroniClusterModel
 
-/// PostgreSQL counts on from the timelines that it knows. Two members that don't know of each other's promotion give their
-/// timelines the same number, and nothing tells their WAL apart any more: a standby that connects to the other one overwrites
-/// its own. So the store gives every number out once, before PostgreSQL is told.
+/// PostgreSQL picks the next ID after the timelines that it has seen. Two members that are promoted independently can
+/// pick the same ID, which makes their WAL indistinguishable, and a replica that connects to the other one overwrites
+/// its own WAL. The DCS therefore assigns each ID only once, before PostgreSQL is promoted.
 package struct TimelineClaim: Sendable, Hashable, Codable {
     /// The server's timeline before the promotion.
     package var own: Timeline
-    /// The timeline that the promotion is to begin.
+    /// The timeline that the promotion will create.
     package var new: Timeline
 
     private enum CodingKeys: String, CodingKey { case own, new }
 
-    /// - Parameters:
-    ///   - cluster: the newest view there is. Members that run Patroni claim no number, but report their timeline.
-    ///   - wasStandbyCluster: the other site may go on, and has a store of its own.
+    /// `cluster` must be the most recent view. Members that run Patroni reserve no ID, but they report their timeline.
+    /// If `wasStandbyCluster` is true, IDs are left free for the other site, which has its own DCS and might keep
+    /// running.
     package init(own: Timeline, in cluster: Cluster?, wasStandbyCluster: Bool = false) {
         self.own = own
         let others =
@@ -23,15 +23,15 @@ package struct TimelineClaim: Sendable, Hashable, Codable {
             + [cluster?.claimedTimeline, cluster?.timeline]
             .compactMap { $0 }
         let newest = max(own, others.max() ?? own)
-        // A gap of more than a thousand comes from elsewhere, not from promotions, and every number left out costs a file.
+        // A gap of more than a thousand IDs is not caused by promotions, and each skipped ID costs a history file.
         let next = newest.rawValue - own.rawValue > Self.mostSkipped ? own.next : newest.next
         new = wasStandbyCluster ? Timeline(next.rawValue + Self.leftToOtherSite) : next
     }
 
     private static let mostSkipped: UInt32 = 1000
-    /// How many times the other site may fail over until one of the two follows the other again.
+    /// The number of failovers that the other site can have before one site replicates from the other again.
     private static let leftToOtherSite: UInt32 = 10
 
-    /// Numbers given to other promotions, of which this server may not know.
+    /// The IDs that were assigned to other promotions, which this server might not have seen.
     package var skipped: [Timeline] { ((own.rawValue + 1)..<new.rawValue).map { Timeline($0) } }
 }

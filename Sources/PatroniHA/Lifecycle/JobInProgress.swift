@@ -1,4 +1,5 @@
-// A long task runs. There is one at a time (HA-160); the loop keeps the key and waits (HA-024).
+// Rules for when a job is running. Only one job runs at a time (HA-160), and the HA loop renews the leader lock and
+// waits (HA-024).
 
 import PatroniClusterModel
 import PatroniSupport
@@ -66,10 +67,11 @@ enum JobInProgress {
             },
         ])
 
-    /// Replaying a single WAL record can take long, such as the removal of thousands of files.
+    /// How long replay can stall during a promotion. A single WAL record can take long to replay, for example if it
+    /// removes thousands of files.
     static let replayPatience: Duration = .seconds(60)
 
-    /// How long the start that is under way may take; nil when the job does not start a primary.
+    /// Returns the timeout of the running start, or nil if the job does not start a primary.
     private static func startLimit(_ now: Situation) -> Duration? {
         switch now.job {
         case .start(.primary): now.settings.primaryStartTimeout
@@ -78,14 +80,14 @@ enum JobInProgress {
         }
     }
 
-    /// A restart stops first, which may take its time; only the start counts.
+    /// Returns how long PostgreSQL has been starting. For a restart, the time spent on the shutdown is excluded.
     private static func startingFor(_ now: Situation) -> Duration {
         let began = now.job == .start(.primary) ? now.observation.job?.since : now.memory.startingSince
         return now.observation.now - (began ?? now.observation.now)
     }
 
     private static func hasLostTheKey(_ now: Situation) -> Bool {
-        // This view of the store may be older than this member's takeover.
+        // The DCS might have been read before this member's takeover.
         if let leader = now.leader {
             return leader != now.me && !(now.did(.takeOver) && now.facts.acquisition == .held)
         }

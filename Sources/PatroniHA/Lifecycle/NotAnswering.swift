@@ -1,4 +1,4 @@
-// A postmaster runs, but no query came back in time.
+// Rules for a running postmaster whose status query timed out.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -31,7 +31,8 @@ enum NotAnswering {
             },
         ])
 
-    /// The check comes after the other members have been queried, so that nothing slow lies between it and the kill.
+    /// Kills the primary unless a final check finds it alive. The check runs after the other members have been queried,
+    /// so that nothing slow happens between it and the kill.
     private static func killUnlessAlive(_ now: Situation) -> Decision? {
         if now.facts.liveness == nil { return .ask(.liveness) }
         return recentSignOfLife(now) == nil ? .act(.begin(.demote(.immediate)), because: .stoppedUnresponsive) : nil

@@ -1,17 +1,18 @@
-// An operator asks this member for something: accept it, or say why not, in Patroni's words.
+// Accepts or rejects an operator's restart and reinitialize requests, using Patroni's messages.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// What `POST /restart` asks for (API-162). Parsing and its errors belong to the REST module.
+/// The parameters of `POST /restart` (API-162). The REST module parses and validates them.
 package struct RestartRequest: Sendable, Hashable {
-    /// Only if this member has this role.
+    /// Restart only if the member has this role.
     package var role: MemberRole?
-    /// Only if the server is older than this, as in `server_version_num` (HA-411).
+    /// Restart only if `server_version_num` is lower than this (HA-411).
     package var olderThan: Int?
-    /// Only if a changed setting waits for a restart. `false` means the same as nil; the schedule repeats it, as Patroni does.
+    /// Restart only if a changed setting is pending a restart. `false` is equivalent to nil, but a scheduled restart
+    /// echoes it, as Patroni does.
     package var onlyIfPending: Bool?
-    /// A start that takes longer counts as failed; nil: `primary_start_timeout`.
+    /// The start fails if it takes longer than this. If nil, `primary_start_timeout` applies.
     package var timeout: Duration?
 
     package init(
@@ -26,27 +27,28 @@ package struct RestartRequest: Sendable, Hashable {
 
 package enum OperatorRequest: Sendable, Hashable {
     case restart(RestartRequest)
-    /// `force` ends a job that is under way; `fromLeader` copies from the leader, even if a replica could serve (HA-159).
+    /// `force` cancels a running job. `fromLeader` clones from the leader even if a replica is available as a source
+    /// (HA-159).
     case reinitialize(force: Bool, fromLeader: Bool)
 }
 
-/// What becomes of an operator's request.
+/// The decision on an operator's request.
 package enum OperatorAnswer: Sendable, Hashable {
-    /// Begin this job; end the other one first, if one is named.
+    /// Start the job, after cancelling the running job if one is given.
     case begin(Job, cancelling: Job?)
     case refused(Refusal)
 }
 
-/// Why a request is refused. `text` is what the operator reads (API-168, API-176).
+/// The reason for rejecting an operator's request. `text` is the message for the operator (API-168, API-176).
 package enum Refusal: Sendable, Hashable {
     case restartConditions(RestartCondition)
     case alreadyInProgress(Job)
     case noLeader
     case isLeader
-    /// There is a leader, but nothing is known to copy from; the data directory stays.
+    /// The leader's address is unknown, so there is no clone source and the data directory is kept.
     case noSource(MemberName)
     case storeSilent(StoreFailure)
-    /// A member that waits for its first copy. Patroni calls that a server that starts.
+    /// The member is waiting for its first clone. Patroni reports this as a server that is still starting.
     case noDatabase
 
     package var text: String {
@@ -62,7 +64,7 @@ package enum Refusal: Sendable, Hashable {
     }
 }
 
-/// The filter of a restart request that did not match; `text` is the line for the agent's log (HA-154).
+/// The condition of a restart request that was not met. `text` is the line for the agent's log (HA-154).
 package enum RestartCondition: String, Sendable, Hashable {
     case role = "host role mismatch"
     case version = "postgres version mismatch"
@@ -72,7 +74,8 @@ package enum RestartCondition: String, Sendable, Hashable {
 }
 
 extension OperatorRequest {
-    /// Answers from what is known now. `observation` should be fresh: a reinitialize on an old view could hit a leader.
+    /// Decides on the request. The observation must be current, because a stale one could cause a leader to be
+    /// reinitialized.
     package func answer(_ now: Observation, _ memory: Memory, isRestartPending: Bool) -> OperatorAnswer {
         switch self {
         case .restart(let request):
@@ -100,7 +103,7 @@ extension OperatorRequest {
 }
 
 extension RestartRequest {
-    /// The first filter that does not match; nil when all do. Patroni logs the last one instead.
+    /// Returns the first condition that is not met, or nil if all are met. Patroni logs the last one instead.
     fileprivate func unmet(by now: Observation, _ memory: Memory, isRestartPending: Bool) -> RestartCondition? {
         if onlyIfPending == true, !isRestartPending { return .pending }
         if let olderThan, let version = now.server.running?.version, version >= olderThan { return .version }
@@ -109,11 +112,11 @@ extension RestartRequest {
     }
 }
 
-/// A restart that waits for its time: one a member, in memory only (HA-158).
+/// A restart scheduled for a later time. Each member has at most one, and keeps it only in memory (HA-158).
 package struct ScheduledRestart: Sendable, Hashable {
     package var at: ScheduledTime
     package var request: RestartRequest
-    /// When the postmaster was started that the operator wants restarted.
+    /// The start time of the postmaster that the operator intends to restart.
     package var postmasterStart: WallTime?
 
     package init(at: ScheduledTime, request: RestartRequest, postmasterStart: WallTime?) {
@@ -123,11 +126,11 @@ package struct ScheduledRestart: Sendable, Hashable {
     }
 
     package enum Due: Sendable, Hashable {
-        /// Not yet, or the cluster is paused.
+        /// The restart is not due yet, or the cluster is in maintenance mode.
         case later
-        /// Drop the request: PostgreSQL has been restarted since.
+        /// Drop the request, because PostgreSQL has been restarted in the meantime.
         case alreadyRestarted
-        /// Drop the request: its time passed while no restart was possible.
+        /// Drop the request, because its time passed while a restart was not possible.
         case stale
         /// Restart now, and drop the request whatever the result.
         case now

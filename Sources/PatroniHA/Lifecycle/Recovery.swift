@@ -1,4 +1,4 @@
-// PostgreSQL is stopped though it should run.
+// Rules for when PostgreSQL is stopped but should be running.
 
 import PatroniClusterModel
 
@@ -100,7 +100,8 @@ enum Recovery {
         guard now.holdsLeaderKey, now.control?.state.wasPrimary == true, now.memory.role != .demoted else {
             return false
         }
-        // A standby cluster has no primary; a server that crashed while it still was one is shut down properly first.
+        // A standby cluster has no primary. A server that crashed while it was still a primary is first recovered and
+        // shut down cleanly.
         return !now.isStandbyCluster || now.memory.crashedAt != nil && now.memory.role == .primary
     }
 
@@ -108,7 +109,8 @@ enum Recovery {
         now.holdsLeaderKey && now.isStandbyCluster && now.memory.crashedAt != nil && now.memory.role == .standbyLeader
     }
 
-    /// No member leads, so the remote is the only upstream, in maintenance mode too.
+    /// Returns the upstream while there is no leader. Only the remote source is available then, even in maintenance
+    /// mode.
     private static func target(_ now: Situation) -> FollowTarget {
         now.observation.tags.isArchiveOnly ? .nobody : .remote
     }

@@ -1,10 +1,10 @@
-// A scheduled restart as others see it.
+// JSON representations of a scheduled restart.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension ScheduledRestart {
-    /// As the status page shows it (API-086).
+    /// The representation on the status page (API-086).
     package var json: JSONObject {
         var out: JSONObject = ["schedule": .string(at.iso)]
         out["role"] = request.role.map { .string($0.rawValue) }
@@ -14,7 +14,7 @@ extension ScheduledRestart {
         return out
     }
 
-    /// As the member's key shows it: with the start of the postmaster it was meant for (DCS-028).
+    /// The representation in the member key, which adds the start time of the postmaster to be restarted (DCS-028).
     package var publishedJSON: JSONObject {
         var out = json
         out["postmaster_start_time"] = postmasterStart.map { .string($0.iso8601(separator: " ")) }

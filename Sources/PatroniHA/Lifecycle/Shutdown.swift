@@ -1,26 +1,27 @@
-// The agent was told to end: what becomes of PostgreSQL and of the leader key, in which order.
+// The order in which PostgreSQL is stopped and the leader lock is released when the agent exits or hands over.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The end of an agent as a value: ask ``next()`` what to do, do it, tell ``learn(_:)``, until ``Step/finished(_:)``.
+/// A state machine for the shutdown. Call ``next()``, perform the step, and pass the result to ``record(_:)``, until
+/// the step is ``Step/finished(_:)``.
 ///
-/// Order (HA-012 to HA-015): end the job; leave everything in maintenance mode; else stop PostgreSQL fast; release the
-/// key as soon as another member has everything, or when PostgreSQL has ended; publish "stopped".
+/// The running job is cancelled first. In maintenance mode nothing else changes. Otherwise PostgreSQL gets a fast
+/// shutdown, the leader lock is released as soon as another member has all WAL or PostgreSQL has exited, and the member
+/// is published as "stopped" (HA-012 to HA-015).
 package struct Shutdown: Sendable, Hashable {
     package enum Step: Sendable, Hashable, Codable {
-        /// End the long task and whatever it started.
+        /// Cancel the running job and everything that it started.
         case cancelJob(Job)
-        /// Order the stop and go on without waiting for its end.
+        /// Request the shutdown without waiting for it to complete.
         case orderStop(StopMode)
-        /// Wait for whichever comes first: `pg_control` says "shut down", or the postmaster ends; with a limit, at most
-        /// so long.
+        /// Wait until `pg_control` shows "shut down", the postmaster exits, or the optional timeout expires.
         case watchServer(atMost: Duration?)
-        /// Ask these members for their positions.
+        /// Query the LSNs of these members.
         case askPeers([Member])
-        /// Release the leader key; write the position first.
+        /// Write the LSN to the DCS, then release the leader lock.
         case releaseKey(position: LSN?)
-        /// Write the position of the last WAL record, and keep the key.
+        /// Write the LSN of the last WAL record to the DCS and keep the leader lock.
         case writePosition(LSN)
         /// Publish the member as stopped.
         case publishMember
@@ -36,12 +37,12 @@ package struct Shutdown: Sendable, Hashable {
     package enum Event: Sendable, Hashable, Codable {
         case jobEnded
         case stopOrdered
-        /// `pg_control` says "shut down" while the postmaster is still there.
+        /// `pg_control` shows "shut down" while the postmaster is still running.
         case checkpointWritten(ShutdownCheckpoint, at: Moment)
-        /// Nothing new within the limit.
+        /// Nothing changed before the timeout.
         case nothingYet
         case peers([PeerStatus], at: Moment)
-        /// The postmaster has ended. Without a checkpoint it did not end cleanly.
+        /// The postmaster has exited. The checkpoint is nil if the shutdown was not clean.
         case serverStopped(ShutdownCheckpoint?)
         /// PostgreSQL could not be stopped in time.
         case stopFailed(String)
@@ -58,10 +59,10 @@ package struct Shutdown: Sendable, Hashable {
     }
 
     package enum Ending: Sendable, Hashable, Codable {
-        /// PostgreSQL and the key stay as they are.
+        /// PostgreSQL and the leader lock are left unchanged.
         case leftRunning(Reason)
         case stopped
-        /// PostgreSQL still runs, so its key must stay (HA-015).
+        /// PostgreSQL is still running, so the leader lock must be kept (HA-015).
         case stopFailed(String)
 
         private enum CodingKeys: String, CodingKey { case leftRunning, stopped, stopFailed }
@@ -72,7 +73,7 @@ package struct Shutdown: Sendable, Hashable {
             case neverJoined
         }
 
-        /// The line for the agent's log (HA-366, HA-367); nil when there is nothing to tell.
+        /// The line for the agent's log (HA-366, HA-367), or nil if there is nothing to report.
         package var text: String? {
             switch self {
             case .leftRunning(.paused): "Leader key is not deleted and Postgresql is not stopped due paused state"
@@ -85,11 +86,11 @@ package struct Shutdown: Sendable, Hashable {
 
     /// Why PostgreSQL stops.
     package enum Purpose: Sendable, Hashable, Codable {
-        /// The agent ends, or an operator moves the leadership.
+        /// The agent is exiting, or an operator requested a switchover or failover.
         case handingOver
-        /// The cluster becomes a standby of another one (HA-144). The key is kept, unless another member has received
-        /// everything; with archiving it is kept in any case, as the last segment has yet to be archived, and the position in
-        /// the store stays as it is (HA-394).
+        /// The cluster is becoming a standby cluster (HA-144). The leader lock is kept unless another member has
+        /// received all WAL. With archiving it is always kept, because the last segment still has to be archived, and
+        /// the LSN in the DCS is not updated (HA-394).
         case becomingStandby(isArchiving: Bool)
         /// The rules halted before this member became part of the cluster (HA-031).
         case neverJoined
@@ -132,7 +133,8 @@ package struct Shutdown: Sendable, Hashable {
         self.purpose = purpose
         settings = observation.settings
         job = observation.job?.job
-        // An operator's failover is carried out in maintenance mode, the end of the agent is not (HA-169, HA-172).
+        // In maintenance mode, PostgreSQL is stopped for an operator's failover but not when the agent exits (HA-169,
+        // HA-172).
         staysUp =
             observation.settings.isPaused && observation.isShuttingDown
             ? .paused : purpose == .neverJoined ? .neverJoined : nil
@@ -145,7 +147,7 @@ package struct Shutdown: Sendable, Hashable {
         }
     }
 
-    /// What to do now. Asking again gives the same answer.
+    /// Returns the next step. Calling it again returns the same step.
     package func next() -> Step {
         if let job { return .cancelJob(job) }
         switch phase {
@@ -161,7 +163,7 @@ package struct Shutdown: Sendable, Hashable {
         }
     }
 
-    /// Takes in the result of a step. Events that come too late change nothing.
+    /// Records the result of a step. Late events are ignored.
     package mutating func learn(_ event: Event) {
         switch (phase, event) {
         case (_, .jobEnded): job = nil
@@ -190,7 +192,7 @@ package struct Shutdown: Sendable, Hashable {
         phase = .handingOver(handover, handover.candidates.isEmpty ? .report(then: nil) : .ask)
     }
 
-    /// A cluster that becomes a standby of another one goes on from the checkpoint itself.
+    /// Returns the LSN to publish. A cluster that becomes a standby cluster continues from the checkpoint itself.
     private func position(_ checkpoint: ShutdownCheckpoint) -> LSN {
         if case .becomingStandby = purpose { checkpoint.location } else { checkpoint.lastPosition }
     }
@@ -198,7 +200,7 @@ package struct Shutdown: Sendable, Hashable {
     private mutating func judge(_ handover: Handover, _ peers: [PeerStatus], _ now: Moment) {
         switch handover.answer(peers, at: now) {
         case .release: phase = .releasing(position: position(handover.checkpoint), thenStopped: false)
-        // After a second of waiting the store gets the position of the last WAL record, for the other members to see.
+        // After one second of waiting, the LSN of the last WAL record is written to the DCS for the other members.
         case .askAgain(let pause) where !hasReported && now - handover.since >= .seconds(1):
             phase = .handingOver(handover, .report(then: pause))
         case .askAgain(let pause): phase = .handingOver(handover, .wait(pause))

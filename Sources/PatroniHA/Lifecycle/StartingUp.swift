@@ -1,4 +1,4 @@
-// PostgreSQL starts and does not accept connections yet (HA-025).
+// Rules for when PostgreSQL is starting and does not accept connections yet (HA-025).
 
 import PatroniClusterModel
 import PatroniSupport

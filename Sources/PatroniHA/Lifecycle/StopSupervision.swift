@@ -1,26 +1,26 @@
-// A stop that takes long: what is it waiting for, and what ends the wait?
+// Supervises a slow PostgreSQL shutdown: finds what it is waiting for and decides when to escalate.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Judges the stop of a server from outside, by its processes and `pg_control` alone: a stopping server answers no
+/// Evaluates a shutdown using only the process list and `pg_control`, because a stopping server does not accept
 /// queries.
 ///
-/// PostgreSQL stops in this order: clients go, standbys' senders fall quiet, the last checkpoint is written, the senders
-/// deliver it, the archiver saves what it has, the postmaster ends. A sender whose standby can't be reached neither falls
-/// quiet nor finishes before `wal_sender_timeout` (60 s). Meanwhile the primary serves no client, and keeps its key, so that
-/// no other member takes over. Such a sender is ended alone: the stop stays clean, and standbys that can be reached still get
-/// everything.
+/// PostgreSQL shuts down in this order: clients disconnect, the WAL senders become idle, the shutdown checkpoint is
+/// written, the senders deliver it, the archiver finishes, and the postmaster exits. A sender whose replica is
+/// unreachable blocks this until `wal_sender_timeout` (60 s). Meanwhile the primary serves no clients but keeps the
+/// leader lock, so no other member takes over. Only such a sender is terminated, so the shutdown stays clean and
+/// reachable replicas still receive all WAL.
 package struct StopSupervision: Sendable, Hashable {
-    /// What one look at the processes shows.
+    /// A snapshot of the server's processes.
     package struct Look: Sendable, Hashable {
-        /// Nil when `pg_control` can't be read just now.
+        /// The state in `pg_control`, or nil if the file is currently unreadable.
         package var control: ControlState?
         package var clients: Int
         package var senders: [Sender]
         /// Some processes are stopped (SIGSTOP), and react to nothing but SIGKILL.
         package var isFrozen: Bool
-        /// The WAL file that the archiver is saving.
+        /// The WAL file that is being archived.
         package var archiving: String?
 
         package init(
@@ -35,10 +35,10 @@ package struct StopSupervision: Sendable, Hashable {
         }
     }
 
-    /// A process that streams to a standby.
+    /// A WAL sender process.
     package struct Sender: Sendable, Hashable {
         package var pid: Int32
-        /// How far it has sent, by its process title.
+        /// The LSN that has been sent, according to the process title.
         package var position: LSN?
 
         package init(pid: Int32, position: LSN?) {
@@ -49,14 +49,14 @@ package struct StopSupervision: Sendable, Hashable {
 
     package enum Step: Sendable, Hashable {
         case wait
-        /// End these processes, no others.
+        /// Terminate only these processes.
         case endSenders([Int32])
-        /// Stop without a checkpoint; crash recovery follows.
+        /// Shut down without a checkpoint. The next start performs crash recovery.
         case stopImmediately(Cause)
         case kill(Cause)
     }
 
-    /// Why a stop gets harder; the raw value is for the agent's log.
+    /// The reason for escalating a shutdown. The raw value is written to the agent's log.
     package enum Cause: String, Sendable, Hashable {
         case limit = "primary_stop_timeout has passed"
         case clients = "clients' sessions don't end"
@@ -66,21 +66,22 @@ package struct StopSupervision: Sendable, Hashable {
         case disobeyed = "it did not obey an immediate stop"
     }
 
-    /// How long a sender may stand still, an immediate stop may take, and a frozen server is waited for.
+    /// The timeout for a stalled WAL sender, an immediate shutdown and a frozen server.
     package static let patience: Duration = .seconds(5)
-    /// A sender that is told to end first tries to tell its standby. After this time it is told again.
+    /// The interval at which a WAL sender is signalled again. After the first signal it tries to notify its replica.
     package static let reminder: Duration = .seconds(1)
 
-    /// How long one file may take the archiver when nothing else is waited for. It is saved again after the next start.
+    /// How long archiving one file can take when nothing else is pending. The file is archived again after the next
+    /// start.
     package static let archivePatience: Duration = .seconds(60)
 
-    /// When the stop was ordered.
+    /// When the shutdown was requested.
     package var since: Moment
-    /// `primary_stop_timeout`, where it applies (HA-147).
+    /// The value of `primary_stop_timeout`, if it applies (HA-147).
     package var limit: Duration?
-    /// How long clients that ignore a fast stop are waited for: `ttl`.
+    /// How long to wait for clients that ignore a fast shutdown, which is `ttl`.
     package var clientLimit: Duration
-    /// How long anything may take: as long as a start may.
+    /// The maximum duration of the whole shutdown, derived from the start timeout.
     package var ceiling: Duration
     private var immediateSince: Moment?
     private var senders: [Int32: Progress] = [:]
@@ -99,7 +100,7 @@ package struct StopSupervision: Sendable, Hashable {
         var told: Moment?
     }
 
-    /// - Parameter isPrimary: a standby's stop is never cut short by `primary_stop_timeout`.
+    /// - Parameter isPrimary: If false, `primary_stop_timeout` does not apply.
     package init(_ mode: StopMode, since: Moment, settings: ClusterSettings, isPrimary: Bool) {
         self.since = since
         limit = isPrimary ? settings.stopLimit : nil
@@ -109,7 +110,8 @@ package struct StopSupervision: Sendable, Hashable {
         quietSince = since
     }
 
-    /// Judges one look. A step is carried out at once; asking again comes to the next one.
+    /// Returns the next step for a snapshot. The caller must perform it immediately, because the next call assumes that
+    /// it has been done.
     package mutating func step(_ look: Look, at now: Moment) -> Step {
         note(look, now)
         if let immediateSince {
@@ -121,7 +123,7 @@ package struct StopSupervision: Sendable, Hashable {
             immediateSince = now
             return cause == .frozen ? .kill(cause) : .stopImmediately(cause)
         }
-        // The last checkpoint is being written; that takes as long as the disk takes.
+        // The shutdown checkpoint is being written, and its duration depends on the disk.
         if look.clients > 0 || look.control == .shuttingDown { return .wait }
         let stuck = stuckSenders(look, now).filter { pid in
             senders[pid]?.told.map { now - $0 >= Self.reminder } ?? true
@@ -135,7 +137,7 @@ package struct StopSupervision: Sendable, Hashable {
         if let limit, taken >= limit { return .limit }
         if look.isFrozen, taken >= Self.patience { return .frozen }
         if look.clients > 0, taken >= clientLimit { return .clients }
-        // "Shut down" stands in pg_control, so an immediate stop loses nothing.
+        // `pg_control` shows "shut down", so an immediate shutdown loses nothing.
         if isShutDown, look.clients == 0, look.senders.isEmpty, let archiving,
             now - archiving.since >= Self.archivePatience
         {
@@ -148,7 +150,7 @@ package struct StopSupervision: Sendable, Hashable {
         let isShutDown = look.control.map { !$0.isUnclean } ?? self.isShutDown
         if look.clients > 0 || look.control == .shuttingDown || isShutDown != self.isShutDown { quietSince = now }
         self.isShutDown = isShutDown
-        // An archiver that gets on has a new file each time, and is never cut short.
+        // The timer restarts for each file, so an archiver that makes progress is never interrupted.
         if archiving?.file != look.archiving { archiving = look.archiving.map { Archiving(file: $0, since: now) } }
         let known = senders
         senders = [:]
@@ -160,8 +162,9 @@ package struct StopSupervision: Sendable, Hashable {
         }
     }
 
-    /// Before the last checkpoint a single sender that does not fall quiet holds up the stop. Senders that lag behind others are
-    /// ended first, and all of them only when that did not help. After the checkpoint every sender that stands still is ended.
+    /// Returns the WAL senders to terminate. Before the shutdown checkpoint, a single blocked sender delays the
+    /// shutdown, so lagging senders are terminated first, and all of them only if that does not help. After the
+    /// checkpoint, every stalled sender is terminated.
     private func stuckSenders(_ look: Look, _ now: Moment) -> [Int32] {
         guard now - quietSince >= Self.patience else { return [] }
         let still = senders.filter { now - max($0.value.since, quietSince) >= Self.patience }
@@ -173,6 +176,7 @@ package struct StopSupervision: Sendable, Hashable {
 }
 
 extension ClusterSettings {
-    /// `primary_stop_timeout` counts in synchronous mode only: nothing acknowledged can be lost there (HA-147).
+    /// The effective `primary_stop_timeout`. It applies only in synchronous mode, where no acknowledged commit can be
+    /// lost (HA-147).
     package var stopLimit: Duration? { isSynchronous ? primaryStopTimeout.flatMap { $0 > .zero ? $0 : nil } : nil }
 }

@@ -1,10 +1,11 @@
-// A standby changes its upstream: first compare timelines, as two may have the same number.
+// Compares timelines before a replica changes its upstream, because two different timelines can have the same ID.
 
 import PatroniClusterModel
 
-/// Streaming asks for a timeline by its number and overwrites the WAL that is here. PostgreSQL can't tell two promotions of
-/// the same number apart, and members that run Patroni claim none (``TimelineClaim``). So before the standby connects to a new
-/// upstream, its timeline must be the cluster's: streamed from the member that began it, or compared with the leader's.
+/// Streaming replication requests a timeline by ID and overwrites local WAL. PostgreSQL cannot distinguish two
+/// promotions with the same ID, and members that run Patroni do not reserve IDs (``TimelineClaim``). Before a replica
+/// connects to a new upstream, its timeline must therefore be verified: either it was streamed from the member that
+/// created it, or it is compared with the leader's.
 enum ComparingFirst {
     static let rules: [Rule] = [
         Rule(
@@ -33,7 +34,8 @@ enum ComparingFirst {
         },
     ]
 
-    /// WAL that has diverged must not be overwritten: the upstream stays until the data are rewound or copied.
+    /// Whether the upstream must stay unchanged until the data is rewound or reinitialized, so that diverged WAL is not
+    /// overwritten.
     static func holdsBack(_ now: Situation) -> Bool {
         guard isNeeded(now) else { return false }
         return switch now.memory.divergence {
@@ -42,7 +44,7 @@ enum ComparingFirst {
         }
     }
 
-    /// Timeline 1 needs no comparison: no promotion began it.
+    /// Whether the timelines must be compared. Timeline 1 never needs it, because no promotion created it.
     private static func isNeeded(_ now: Situation) -> Bool {
         guard !now.isStandbyCluster, let state = now.facts.upstream, state != .asWanted,
             let own = now.running?.timeline, own > Timeline(1), Following.target(now) != .nobody,
@@ -58,8 +60,8 @@ enum ComparingFirst {
         return maker == nil || maker == streamed.leader
     }
 
-    /// The upstream of a server that is about to start. A former primary has all WAL that it needs to be readable; a standby
-    /// or a copy may not.
+    /// Returns the upstream for a server that is about to start. A former primary has all the WAL that it needs to
+    /// accept read-only connections, but a replica or a new clone might not.
     static func firstTarget(_ target: FollowTarget, _ now: Situation) -> FollowTarget {
         now.memory.ownTimeline != nil && now.memory.divergence != .none && !now.isStandbyCluster ? .nobody : target
     }

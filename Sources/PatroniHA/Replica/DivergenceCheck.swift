@@ -1,12 +1,13 @@
-// Does this server hold WAL that the leader never had? The check before it may follow, as a pure function.
+// Pure functions that determine whether this server has WAL that the leader never had. The check runs before the server
+// follows the leader.
 
 import PatroniClusterModel
 
-/// Where the local WAL ends, as far as that decides about following (HA-235).
+/// The end of the local WAL, as used for the divergence check (HA-235).
 package enum LocalPosition: Sendable, Hashable, CustomStringConvertible {
-    /// A standby, running or stopped: it has replayed so far.
+    /// A running or stopped replica that has replayed up to this LSN.
     case standby(Timeline, replayed: LSN)
-    /// A cleanly stopped primary: its last checkpoint begins here.
+    /// A cleanly stopped primary whose last checkpoint starts at this LSN.
     case formerPrimary(Timeline, checkpoint: LSN)
 
     package var timeline: Timeline {
@@ -22,13 +23,14 @@ package enum LocalPosition: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// Of a running standby; nil for a primary, and when the timeline isn't known.
+    /// Reads the position of a running replica. Returns nil for a primary or if the timeline is unknown.
     package init?(_ running: RunningServer) {
         guard let standby = running.standby, let timeline = running.timeline else { return nil }
         self = .standby(timeline, replayed: standby.replayed)
     }
 
-    /// Of a stopped server; nil when it has crashed, as the end of its WAL is unknown then (HA-077).
+    /// Reads the position of a stopped server. Returns nil after a crash, because the end of its WAL is then unknown
+    /// (HA-077).
     package init?(_ control: ControlData) {
         switch control.state {
         case .shutDownInRecovery, .inArchiveRecovery:
@@ -36,7 +38,7 @@ package enum LocalPosition: Sendable, Hashable, CustomStringConvertible {
                 self = .standby(timeline, replayed: end)
                 return
             }
-            // Nothing recovered yet: it was a primary before.
+            // The server has not recovered any WAL yet, so it was a primary before.
             fallthrough
         case .shutDown:
             guard let timeline = control.timeline, let checkpoint = control.checkpoint else { return nil }
@@ -48,18 +50,18 @@ package enum LocalPosition: Sendable, Hashable, CustomStringConvertible {
 
 /// The result of the check.
 package enum DivergenceVerdict: Sendable, Hashable {
-    /// Everything here is part of the leader's history.
+    /// All local WAL is part of the leader's history.
     case same
     case diverged(because: String)
-    /// Two members were promoted to timelines of the same number: pg_rewind sees no difference, nor does a walsender. Only a
-    /// new copy helps.
+    /// Two members were promoted to timelines with the same ID. Neither pg_rewind nor a WAL sender detects the
+    /// difference, so the member must be reinitialized.
     case forked(because: String)
-    /// The former primary's last record must end exactly here, or it has diverged.
+    /// The former primary has diverged unless its last record ends exactly at this LSN.
     case dependsOnCheckpointEnd(switchpoint: LSN)
     case unknown(String)
 }
 
-/// A part of one timeline that the WAL of both servers should have in common.
+/// A range of WAL on one timeline that should be identical on both servers.
 package struct SharedLog: Sendable, Hashable {
     package var timeline: Timeline
     package var begin: LSN
@@ -72,19 +74,20 @@ package struct SharedLog: Sendable, Hashable {
     }
 }
 
-/// Whether the WAL of two servers agrees where it should.
+/// The result of comparing the WAL bytes of two servers.
 package enum LogComparison: Sendable, Hashable {
     case equal
-    /// Two pieces of WAL with the same timeline number differ in the part that begins here.
+    /// The WAL differs in the part that starts at this LSN, although the timeline ID is the same.
     case different(at: LSN)
-    /// The bytes no longer exist, or may not be read.
+    /// The WAL no longer exists or cannot be read.
     case unknown(String)
 }
 
 package enum DivergenceCheck {
-    /// `history`: where the timelines before the leader's ended, oldest first; needed when the leader's is newer
-    /// (HA-237). `ownHistory`: those before this server's, nil when the file is lost. `leaderEnd`: where the leader's WAL ended
-    /// when it was asked, after the local position was known.
+    /// Compares the local position with the leader's history. `history` lists where the leader's earlier timelines
+    /// ended, oldest first, and is required if the leader's timeline is newer (HA-237). `ownHistory` is the same for
+    /// this server, or nil if the file is missing. `leaderEnd` is the leader's WAL end, queried after the local
+    /// position was read.
     package static func judge(
         _ local: LocalPosition, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
@@ -118,9 +121,9 @@ package enum DivergenceCheck {
         }
     }
 
-    /// The last piece of WAL that both servers have in common by its timeline number, which is where pg_rewind would begin: its
-    /// bytes are worth comparing. Nil when there is none. The parameters are those of
-    /// ``judge(_:leaderTimeline:history:ownHistory:leaderEnd:)``.
+    /// Returns the last WAL range that both servers share according to their timeline IDs, or nil if there is none.
+    /// pg_rewind would start there, so its bytes are worth comparing. The parameters are those of
+    /// ``evaluate(_:leaderTimeline:history:ownHistory:leaderEnd:)``.
     package static func shared(
         _ local: LocalPosition, leaderTimeline: Timeline, history: TimelineHistory?,
         ownHistory: TimelineHistory? = nil, leaderEnd: LSN? = nil
@@ -130,7 +133,7 @@ package enum DivergenceCheck {
             case .standby(_, let replayed): replayed
             case .formerPrimary(_, let checkpoint): checkpoint
             }
-        // Where one history is lost, the other has to do for both.
+        // If one history is missing, the other is used for both servers.
         let ours = (ownHistory ?? history).parts(until: local.timeline, end: end)
         let theirs = (history ?? ownHistory).parts(until: leaderTimeline, end: leaderEnd ?? end)
         var common: SharedLog?
@@ -141,8 +144,9 @@ package enum DivergenceCheck {
         return common.flatMap { $0.begin < $0.end ? $0 : nil }
     }
 
-    /// The files of a stopped server may know of later timelines than its control data: it has received them, and will follow
-    /// them as soon as it starts. Returns what has to be compared before they can be taken for the leader's; nil: they are not.
+    /// Returns the ranges to compare for timelines that a stopped server has received but not replayed. They are newer
+    /// than its control data, and it follows them as soon as it starts. Returns nil if they are not part of the
+    /// leader's history.
     package static func unreplayed(
         after local: LocalPosition, newest: Timeline, _ own: TimelineHistory, leaderTimeline: Timeline,
         history: TimelineHistory?
@@ -152,7 +156,8 @@ package enum DivergenceCheck {
         for mine in TimelineHistory?.some(own).parts(until: newest, end: LSN(.max))
         where mine.timeline > local.timeline {
             guard theirs.contains(where: { $0.timeline == mine.timeline && $0.begin == mine.begin }) else { return nil }
-            // The first record of a timeline tells when it was begun, and no commit has room before its end.
+            // The first record of a timeline contains its creation time, and no commit fits before the end of that
+            // record.
             let end = LSN(mine.begin.rawValue + firstRecord)
             pieces.append(SharedLog(timeline: mine.timeline, begin: mine.begin, end: end))
         }
@@ -161,8 +166,9 @@ package enum DivergenceCheck {
 
     private static let firstRecord: UInt64 = 80
 
-    /// Takes in what the bytes of ``shared(_:leaderTimeline:history:ownHistory:leaderEnd:)`` say. Numbers can't tell apart two
-    /// promotions that began at the same position; neither can pg_rewind, which would keep WAL that the leader never had.
+    /// Refines a verdict with the byte comparison of
+    /// ``lastCommonRange(_:leaderTimeline:history:ownHistory:leaderEnd:)``. Timeline IDs and LSNs cannot distinguish
+    /// two promotions at the same LSN. Neither can pg_rewind, which would keep WAL that the leader never had.
     package static func judge(
         _ verdict: DivergenceVerdict, bytes: LogComparison, of part: SharedLog
     ) -> DivergenceVerdict {
@@ -172,8 +178,8 @@ package enum DivergenceCheck {
             because: "our timeline \(part.timeline) is another one than the leader's: the WAL differs at \(place)")
     }
 
-    /// Members that are cut off from each other may give the same number to their promotions. Returns why this server's timeline
-    /// is another one than the leader's of the same number; nil when nothing says so.
+    /// Returns evidence that this server's timeline differs from the leader's timeline with the same ID, or nil if
+    /// there is none. Members in different network partitions can assign the same ID to their promotions.
     private static func fork(
         of local: LocalPosition, history: TimelineHistory?, ownHistory: TimelineHistory?, leaderEnd: LSN?
     ) -> String? {
@@ -183,21 +189,21 @@ package enum DivergenceCheck {
         }
         switch local {
         case .formerPrimary(_, let checkpoint):
-            // A member that takes over begins a new timeline, so no other leader continues a former primary's own one.
-            // Only timeline 1 is not begun by a promotion: a copy of a stopped primary's files belongs to it.
+            // Every promotion creates a new timeline, so no other leader continues a former primary's timeline.
+            // Timeline 1 is the exception, because a copy of a stopped primary's files also belongs to it.
             if own > Timeline(1) { return "this server has written timeline \(own), and so has the leader" }
             return end(leaderEnd, isBehind: checkpoint, own)
         case .standby(_, let replayed): return end(leaderEnd, isBehind: replayed, own)
         }
     }
 
-    /// A primary sends only WAL that it has written, so a position beyond its end comes from another server.
+    /// A primary sends only WAL that it has written, so an LSN beyond its end must come from another server.
     private static func end(_ leaderEnd: LSN?, isBehind position: LSN, _ timeline: Timeline) -> String? {
         guard let leaderEnd, position > leaderEnd else { return nil }
         return "we are at \(position) of timeline \(timeline), the leader only at \(leaderEnd)"
     }
 
-    /// Where two histories of the timelines before `timeline` differ; nil when they don't.
+    /// Describes how two histories differ before `timeline`, or returns nil if they match.
     private static func difference(
         _ own: TimelineHistory, _ leader: TimelineHistory, before timeline: Timeline
     ) -> String? {
@@ -210,8 +216,8 @@ package enum DivergenceCheck {
             + "before theirs \(parts(theirs))"
     }
 
-    /// The rest of ``DivergenceVerdict/dependsOnCheckpointEnd(switchpoint:)``. An end that can't be read is taken as
-    /// diverged: following wrongly destroys the standby, rewinding needlessly costs a moment.
+    /// Resolves ``DivergenceVerdict/dependsOnCheckpointEnd(switchpoint:)``. An unreadable checkpoint end is treated as
+    /// diverged, because wrongly following the leader corrupts the replica, whereas an unnecessary rewind is cheap.
     package static func judge(checkpointEnd: LSN?, switchpoint: LSN) -> DivergenceVerdict {
         guard let checkpointEnd else { return .diverged(because: "the end of our last checkpoint can't be read") }
         return checkpointEnd == switchpoint
@@ -220,7 +226,7 @@ package enum DivergenceCheck {
 }
 
 extension TimelineHistory? {
-    /// The whole WAL of a server that is on `timeline`, piece by piece.
+    /// Returns the complete WAL of a server on `timeline`, as one range per timeline.
     fileprivate func parts(until timeline: Timeline, end: LSN) -> [SharedLog] {
         var parts: [SharedLog] = []
         for row in self?.rows ?? [] where row.timeline < timeline {

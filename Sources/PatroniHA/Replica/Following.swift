@@ -1,4 +1,5 @@
-// Another member leads: stream from the right upstream, and never be a second primary (HA-034).
+// Rules for when another member is the leader: stream from the correct upstream and never run as a second primary
+// (HA-034).
 
 import PatroniClusterModel
 
@@ -53,7 +54,7 @@ enum Following {
             ) { now in
                 guard !now.isPaused, !now.isStandbyCluster, let leader = now.cluster?.leaderMember,
                     leader.role == .primary, leader.connectionURL != nil, !now.observation.missingSlots.isEmpty,
-                    // Not while the leader goes on without the store (HA-219).
+                    // Slots are not copied while the leader is in failsafe mode (HA-219).
                     now.promisedTo == nil,
                     isStreamingTheLeadersTimeline(now),
                     !now.isWithin(now.settings.ttl, of: now.memory.slotsCopiedAt)
@@ -100,7 +101,7 @@ enum Following {
         now.leader.map { .settled(now.isStandbyCluster ? .followingStandbyLeader($0) : .following(leader: $0)) }
     }
 
-    /// WAL that the upstream has removed still arrives from the archive.
+    /// Whether the replica is restoring from the archive the WAL that its upstream has removed.
     static func isFedByArchive(_ now: Situation) -> Bool {
         guard case .logRemoved = now.observation.streamObstacle, let running = now.running,
             running.standby?.replicationState == "in archive recovery"
@@ -112,13 +113,13 @@ enum Following {
         Rule(rule.name, rule.sentence) { now in now.isPaused ? nil : rule.decide(now) }
     }
 
-    /// The standby was given this upstream a moment ago. Where something overrules the setting, repeating it at once would
-    /// restart PostgreSQL for ever.
+    /// Whether the replica was recently pointed at this upstream. If something overrides the setting, retrying
+    /// immediately would restart PostgreSQL in a loop.
     static func wasJustTold(_ now: Situation) -> Bool {
         now.memory.target == target(now) && now.isWithin(now.settings.loopWait, of: now.memory.retargetedAt)
     }
 
-    /// A standby runs, and there is a server to stream from.
+    /// Whether PostgreSQL is running as a replica and has a server to stream from.
     static func shouldStream(_ now: Situation) -> Bool {
         guard now.running?.standby != nil else { return false }
         switch target(now) {
@@ -136,8 +137,8 @@ enum Following {
         return own >= theirs
     }
 
-    /// The upstream while no member leads: a leader that lost its key, or its agent, may still have and send WAL that was
-    /// acknowledged. A running standby keeps its upstream for the same reason.
+    /// Returns the upstream to use while the cluster has no leader. A leader that lost its lock or its agent might
+    /// still send acknowledged WAL. A running replica keeps its upstream for the same reason.
     static func lastTarget(_ now: Situation) -> FollowTarget {
         guard let last = now.observation.lastClusterWithLeader, let leader = last.leader?.name, leader != now.me,
             !now.observation.tags.isArchiveOnly, last.leaderMember?.connectionURL != nil,

@@ -1,4 +1,4 @@
-// A standby has stopped replaying though no operator paused it.
+// The rule for a replica whose replay was paused by PostgreSQL and not by an operator.
 
 import PatroniClusterModel
 

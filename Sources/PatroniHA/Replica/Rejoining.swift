@@ -1,20 +1,22 @@
-// Another member leads. May this one simply follow, or does it hold WAL that the leader never had?
+// Rules for rejoining a leader: the member either replicates directly, or first has to discard WAL that the leader
+// never had.
 
 import PatroniClusterModel
 
-/// The steps before a member follows: compare, rewind, copy anew. A stopped server is not started before they are done
-/// (HA-146). ``Recovery`` uses them for a stopped server, ``Following`` for a running one.
+/// The steps before a member follows the leader: compare timelines, rewind, and reinitialize. A stopped server is not
+/// started until they are complete (HA-146). ``StoppedServer`` uses them for a stopped server, and ``Following`` for a
+/// running one.
 enum Rejoining {
-    /// A stopped server.
+    /// The rules for a stopped server.
     static let whileStopped = [
         notReady, compare, rewindCheckpoint, rewindLater, rewind, pausedDiverged, cloneAfterFailedRewind, cloneDiverged,
         needsCopy, start,
     ]
-    /// A standby that runs and does not stream. In maintenance mode it stays as it is.
+    /// The rules for a running replica that is not streaming. They do not apply in maintenance mode.
     static let whileRunning = [
         compare, rewindCheckpoint, rewindLater, rewind, cloneAfterFailedRewind, cloneDiverged, needsCopy,
     ].map(Following.whenNotPaused)
-    /// The leader of a standby cluster, whose remote is asked for its checkpoint by the rewind itself.
+    /// The rules for a standby leader. The rewind job itself checks the remote primary's checkpoint.
     static let whileLeadingStandbys = [compare, rewindLater, rewind].map(Following.whenNotPaused)
 
     private static let notReady = Rule(
@@ -104,45 +106,48 @@ enum Rejoining {
         return .act(.begin(.start(.standby(target))), because: .startingAsSecondary)
     }
 
-    /// Nil when no other member leads. All members of a standby cluster compare with its remote, its leader too (HA-229).
+    /// Returns the server to compare timelines with, or nil if no other member is the leader. In a standby cluster, all
+    /// members including the leader compare with the remote primary (HA-229).
     private static func leaderToCompare(_ now: Situation) -> HistorySource? {
         if let remote = now.settings.standbyCluster { return remote.hasServer ? .remote : nil }
         guard let leader = now.leader, leader != now.me else { return nil }
         return .member(leader)
     }
 
-    /// The source of the new copy.
+    /// Returns the clone source for a reinitialization.
     private static func source(_ now: Situation) -> CloneSource {
         guard let leader = now.leader, leader != now.me else { return .remote }
         return EmptyDataDirectory.cloneSource(now, leader: leader)
     }
 
-    /// A comparison without a result is repeated, but not at once. A standby that still does not stream after a ttl may have been
-    /// compared with an earlier state of the same leader.
+    /// Whether to compare timelines now. An inconclusive comparison is repeated after a delay. A replica that is still
+    /// not streaming after `ttl` is compared again, because the leader might have changed state since.
     static func needsComparison(_ now: Situation) -> Bool {
         switch now.memory.divergence {
         case .unchecked: true
         case .unknown: !now.isWithin(patience(now), of: now.memory.comparedAt)
-        // Another leader may have the same history as this member.
+        // A later leader might have the same history as this member.
         case .needsCopy: !now.isWithin(now.settings.ttl, of: now.memory.comparedAt)
         case .none: Following.shouldStream(now) && !now.isWithin(now.settings.ttl, of: now.memory.comparedAt)
         case .diverged, .rewindFailed: false
         }
     }
 
-    /// A remote that is away may be away for long, and a running standby of it misses nothing by waiting.
+    /// The delay before an inconclusive comparison is retried. It is longer for a running replica in a standby cluster,
+    /// because the remote primary can be unreachable for long and waiting costs nothing.
     private static func patience(_ now: Situation) -> Duration {
         now.isStandbyCluster && now.running != nil ? now.settings.ttl : now.settings.loopWait
     }
 
-    /// The leader reports itself as a running primary. A standby cluster's remote has no key here, and is always tried.
+    /// Whether the leader reports that it is a running primary. The remote primary of a standby cluster has no member
+    /// key, so it is always tried.
     static func isReady(_ now: Situation) -> Bool {
         if now.isStandbyCluster { return true }
         guard let leader = now.cluster?.leaderMember else { return false }
         return leader.role == .primary && leader.connectionURL != nil
     }
 
-    /// Only a new copy leads back to the leader's history.
+    /// Whether only a reinitialization can return this member to the leader's history.
     private static func needsCloning(_ now: Situation) -> Bool {
         if case .rewindFailed = now.memory.divergence { return true }
         return now.memory.divergence == .diverged && !canRewind(now) || isForked(now) != nil

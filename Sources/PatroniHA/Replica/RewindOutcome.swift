@@ -1,12 +1,13 @@
-// The result of bringing a diverged server back to the leader's history.
+// The result of rewinding a diverged server to the leader's history.
 
-/// How a rewind went.
+/// The outcome of a rewind.
 package enum RewindOutcome: Sendable, Hashable {
     case rewound
-    /// The rewind was not tried: the leader can't be used just now, or this server's settings are wrong. Ask again later.
+    /// The rewind was not attempted, because the leader is currently unavailable or this server's settings are wrong.
+    /// It can be retried later.
     case notNow(String)
-    /// The rewind was tried. `isFinal`: the leader is healthy, or the control data doesn't allow another attempt (HA-245,
-    /// HA-246); otherwise the leader went away meanwhile, and another attempt may succeed.
+    /// The rewind failed. `isFinal` is true if the leader is healthy or the control data rules out another attempt
+    /// (HA-245, HA-246). Otherwise the leader became unreachable during the rewind, and a retry might succeed.
     case failed(String, isFinal: Bool)
     case cancelled
 }

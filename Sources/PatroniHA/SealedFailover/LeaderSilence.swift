@@ -1,15 +1,15 @@
-// What a member hears of its leader, and when it may take the leader for dead.
+// Tracks the leader's heartbeats and decides when a member can consider the leader dead.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// A dead agent beside a living PostgreSQL is no reason for a failover, and it can't hold the writes either. So the
-/// leader counts as missed only when its PostgreSQL fell silent together with its agent.
+/// The leader is considered unreachable only if both its agent and its PostgreSQL stop responding. A dead agent with a
+/// running PostgreSQL is no reason for a failover, and such an agent could not suspend writes either.
 package struct LeaderSilence: Sendable, Hashable {
     private enum Server: Sendable, Hashable {
         case unasked
         case silent(at: Moment)
-        /// Stays so until the next heartbeat, unless the leader's fencer is about to end the server.
+        /// This result stands until the next heartbeat, unless the leader's fencer is about to terminate the server.
         case alive(askAgain: Moment?)
     }
 
@@ -19,9 +19,10 @@ package struct LeaderSilence: Sendable, Hashable {
     private var carried: KeyVersion?
     private var server = Server.unasked
     private var patience = Heartbeat.promise
-    /// The leader's fencer ends PostgreSQL with the promises, so an agent that died alone leaves a silent server by then.
+    /// Whether the leader's fencer terminates PostgreSQL when the promises expire, so that the server is down by then
+    /// even if only the agent died.
     private var isFenced = false
-    /// The end of the longest promise to this leader. Lowering `sealed_failover_silence` does not shorten it.
+    /// When the longest promise to this leader expires. Lowering `sealed_failover_silence` does not shorten it.
     private var promisedUntil = Moment(nanoseconds: 0)
 
     package init() {}
@@ -35,47 +36,49 @@ package struct LeaderSilence: Sendable, Hashable {
         (patience, isFenced) = (settings.takeoverSilence, stamp != nil && settings.takeoverKey == .successors)
     }
 
-    /// Takes in whether the leader's PostgreSQL gave a sign of life.
+    /// Records whether the leader's PostgreSQL responded to a probe.
     package mutating func learn(isServerAlive: Bool, at now: Moment) {
         guard now - heardAt >= Heartbeat.promise / 2, server != .alive(askAgain: nil) else { return }
         let awaitsFencer = isFenced && now - heardAt < patience + Heartbeat.promise
         server = isServerAlive ? .alive(askAgain: awaitsFencer ? now + Heartbeat.period : nil) : .silent(at: now)
     }
 
-    /// When the leader's PostgreSQL is to be asked; nil: no need.
+    /// When the leader's PostgreSQL should be probed next, or nil if no probe is needed.
     package var nextQuestion: Moment? {
         guard leader != nil else { return nil }
         return switch server {
         case .unasked: heardAt + Heartbeat.promise / 2
-        // PostgreSQL may come back without its agent.
+        // PostgreSQL might come back without its agent.
         case .silent(let at): at + Heartbeat.promise / 2
         case .alive(let again): again
         }
     }
 
-    /// The leader, while this member hears its agent or at least its PostgreSQL.
+    /// Returns the leader if its agent or at least its PostgreSQL is reachable.
     package func heard(at now: Moment) -> MemberName? {
         if case .alive = server { leader } else { now - heardAt < patience ? leader : nil }
     }
 
-    /// The leader, when this member hears nothing of it any more.
+    /// Returns the leader if neither its agent nor its PostgreSQL is reachable.
     package func missed(at now: Moment) -> MemberName? {
         guard case .silent = server, now - heardAt >= patience else { return nil }
         return leader
     }
 
-    /// The other standbys have heard the same last heartbeat and count the same time, so they miss the leader too.
+    /// Whether the other standbys have also had time to detect the failure. They received the same last heartbeat and
+    /// use the same timeout.
     package func isMissedByAll(at now: Moment) -> Bool {
         missed(at: now) != nil && now - heardAt >= patience + .milliseconds(200)
     }
 
-    /// A leader depends on promises only once its heartbeats carry the list's current version. If the list has changed since
-    /// the last heartbeat, the leader lived until then, and may no longer allow a failover by seals.
+    /// Whether this member can seal on `list`. A leader relies on promises only once its heartbeats carry the list's
+    /// current version. If the list has changed since the last heartbeat, the leader was alive until then and might no
+    /// longer allow a sealed failover.
     package func maySeal(on list: TakeoverList, at now: Moment) -> Bool {
         missed(at: now) != nil && now - heardAt >= list.silence && now >= promisedUntil && carried != nil
             && list.stamp == carried
     }
 
-    /// When ``missed(at:)`` may change by itself.
+    /// The next time at which the result of ``unreachableLeader(at:)`` can change without a new event.
     package var nextChange: Moment? { leader.map { _ in heardAt + patience } }
 }

@@ -1,11 +1,11 @@
-// The seal: a standby's promise to receive nothing more from a leader that it believes to be dead.
+// A seal is a standby's promise to receive no more WAL from a leader that it considers dead.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Once so many standbys have sealed that the others can't confirm a commit, no commit is acknowledged any more that the
-/// most advanced of them lacks. So the promise is kept on disk, and only a newer ``TakeoverList`` ends it: a leader that still
-/// lives writes one.
+/// Once the unsealed standbys are too few to confirm a commit, the most advanced sealed standby has every acknowledged
+/// commit. The seal is therefore persisted, and only a newer ``TakeoverList`` ends it. A leader that is still alive
+/// writes such a list.
 package struct Seal: Sendable, Hashable, Codable {
     package var leader: MemberName
     /// The stamp of the list on which the standby sealed.
@@ -18,12 +18,12 @@ package struct Seal: Sendable, Hashable, Codable {
         self.version = version
     }
 
-    /// Is the seal still in force? No member can take over on a version that has been replaced.
+    /// Whether the seal still applies. No member can take over on a version that has been replaced.
     package func binds(_ cluster: Cluster) -> Bool {
         cluster.sync.version == version || cluster.successors.stamp == version
     }
 
-    // MARK: on disk
+    // MARK: Persistence
 
     package func text(of member: MemberName) -> String {
         let object: JSONObject = [
@@ -32,7 +32,7 @@ package struct Seal: Sendable, Hashable, Codable {
         return object.text()
     }
 
-    /// Nil: the seal is another member's whose data were copied, or it can't be read.
+    /// Returns nil if the text is malformed or belongs to another member whose data was copied.
     package init?(_ text: String, of member: MemberName) {
         guard let object = (try? JSON.parse(text))?.object, object["member"]?.string == member.text,
             let leader = object["leader"]?.string, let version = object["sync_version"]?.string
@@ -41,22 +41,22 @@ package struct Seal: Sendable, Hashable, Codable {
     }
 }
 
-/// What the rules have to know about sealing at one moment.
+/// The current sealing state, as input for the rules.
 package struct SealingView: Sendable, Hashable, Codable {
-    /// The leader, when this member hears nothing of it any more.
+    /// The leader, if this member can no longer reach it.
     package var missed: MemberName?
-    /// The leader has been silent for so long that all standbys that miss it have reported so.
+    /// The leader has been unreachable long enough for all standbys that cannot reach it to have reported that.
     package var isMissedByAll = false
-    /// The list has not changed since the leader's last heartbeat, so this member may seal.
+    /// The list has not changed since the leader's last heartbeat, so this member can seal.
     package var maySeal = false
     package var seal: Seal?
-    /// This member receives no WAL any more, and its seal is on disk.
+    /// This member no longer receives WAL, and its seal is persisted.
     package var isSealed = false
-    /// As the leader: at least one member still hears this one.
+    /// On the leader, whether at least one member still receives its heartbeats.
     package var isHeard = true
-    /// As a primary: the standbys sealed against it, and another member has led since.
+    /// On a primary, whether the standbys sealed against it and another member has become the leader.
     package var isReplaced = false
-    /// As a primary: the member that has taken its place in the key `successors`, which its heartbeats had carried.
+    /// On a primary, the member that has replaced it in the `successors` key that its heartbeats referred to.
     package var successor: MemberName?
 
     private enum CodingKeys: String, CodingKey {

@@ -1,17 +1,19 @@
-// The leader is silent: then one of the standbys that it has listed can take over before the lease ends.
+// Rules for sealed failover, in which a listed standby takes over from an unreachable leader before the lease expires.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Why this can't lose a commit where commits wait for standbys (docs/model has the proof):
+/// With synchronous replication, sealed failover cannot lose a commit (docs/model has the proof):
 ///
-/// 1. A standby that seals receives nothing more from the leader until there is a newer `/sync`.
-/// 2. When q + 1 of the standbys in `/sync` have sealed on one version, the others are too few to confirm a commit. Every
-///    commit acknowledged before is on at least one of the q + 1.
-/// 3. So the most advanced of them has every acknowledged commit. It replaces `/sync` on condition of that version. A leader
-///    that still lives has written a newer one, and the condition fails.
+/// 1. A standby that has sealed receives no more WAL from the leader until `/sync` has a newer version.
 ///
-/// Where commits don't wait, one seal is enough, and the loss is limited as in an election.
+/// 2. When q + 1 of the standbys in `/sync` have sealed on one version, the others are too few to confirm a commit.
+///    Every commit acknowledged earlier is on at least one of the q + 1.
+///
+/// 3. The most advanced of them therefore has every acknowledged commit. It replaces `/sync` with a write that is
+///    conditional on that version. A leader that is still alive has written a newer version, so the write fails.
+///
+/// With asynchronous replication, one seal is enough, and data loss is limited as in a regular election.
 ///
 /// ``WriteAllowance`` explains why two members never accept writes at the same time.
 enum SealedFailover {
@@ -39,7 +41,8 @@ enum SealedFailover {
             && now.cluster?.sync.leader?.matches(now.me) == true
     }
 
-    /// The member that has replaced the silent leader in /sync, while the leader key still names the old one.
+    /// Returns the member that has replaced the unreachable leader in `/sync` while the old leader still holds the
+    /// leader lock.
     private static func successor(_ now: Situation) -> MemberName? {
         guard now.settings.isSynchronous, now.settings.allowsSealedFailover, !now.isPaused, let leader = now.leader,
             let successor = now.cluster?.sync.leader, !successor.matches(leader), !successor.matches(now.me)
@@ -47,7 +50,7 @@ enum SealedFailover {
         return successor
     }
 
-    /// Rules for the store's answer to the takeover.
+    /// Rules for the result of the takeover request.
     private static let outcome: [Rule] = [
         Rule("won", "The list and the leader key are ours: become what they say.") { now in
             now.facts.acquisition == .held ? .act(.begin(.promote), because: .promotedBySeals) : nil
@@ -106,7 +109,7 @@ enum SealedFailover {
         Rule("seal", "From now on nothing is received from it, and nothing confirmed to it.") { now in
             guard !now.isSealed, let leader = now.leader, let stamp = now.takeoverList?.stamp else { return nil }
             let seal = Seal(leader: leader, version: stamp)
-            // The next look shows the final WAL position.
+            // The next observation shows the final LSN.
             return now.did(.seal(seal))
                 ? .settled(.sealed(against: leader), again: .zero)
                 : .act(.seal(seal), because: .sealed(against: leader))
@@ -139,7 +142,7 @@ enum SealedFailover {
         },
     ]
 
-    /// Commits don't wait for standbys: the most advanced one that can be reached takes over.
+    /// Rules for asynchronous replication, where the most advanced reachable replica takes over.
     private static let withoutSync: [Rule] = [
         Rule(
             "too-far-behind", "More than maximum_lag_on_failover is missing: losing that much is the operator's choice."
@@ -174,7 +177,7 @@ enum SealedFailover {
         },
     ]
 
-    /// Other members that have not reported that they miss the leader; they may still hear it.
+    /// Returns the other members that have not reported the leader as unreachable and might still be able to reach it.
     private static func membersThatMayHear(_ now: Situation) -> [MemberName] {
         guard let cluster = now.cluster, let leader = now.leader else { return [] }
         return cluster.members.filter { member in
@@ -182,7 +185,7 @@ enum SealedFailover {
         }.map(\.name)
     }
 
-    /// Other standbys that have sealed on the same version.
+    /// Returns the other standbys that have sealed on the same version.
     private static func sealed(_ now: Situation) -> [Member] {
         guard let cluster = now.cluster, let version = cluster.sync.version else { return [] }
         return cluster.members.filter { member in
@@ -190,7 +193,7 @@ enum SealedFailover {
         }
     }
 
-    /// Should the other member take over, and not this one?
+    /// Whether the other member is a better candidate than this one.
     private static func isBefore(_ other: Member, _ now: Situation) -> Bool {
         let (theirs, own) = (other.timeline ?? Timeline(1), now.timeline ?? Timeline(1))
         if theirs != own { return theirs > own }
@@ -205,13 +208,13 @@ enum SealedFailover {
 extension Situation {
     var takeoverList: TakeoverList? { cluster?.takeoverList(settings) }
 
-    /// This member has sealed against `leader`. Without the store the seal is taken to be in force.
+    /// Whether this member has sealed against `leader`. If the DCS is unreachable, the seal is assumed to still apply.
     func hasPromisedToLeave(_ leader: MemberName) -> Bool {
         guard let seal = observation.sealing.seal, seal.leader == leader else { return false }
         return cluster.map(seal.binds) ?? true
     }
 
-    /// This member has promised to receive nothing from the leader, on the current version of the list that counts.
+    /// Whether this member has sealed against the leader on the current version of the active takeover list.
     var isSealed: Bool {
         guard let seal = observation.sealing.seal else { return false }
         return observation.sealing.isSealed && seal.leader == leader && seal.version == takeoverList?.stamp

@@ -1,25 +1,26 @@
-// Where sealed failover is possible, and what prevents it elsewhere.
+// The preconditions for sealed failover.
 
 import PatroniClusterModel
 
-/// ``Cluster/sealingObstacle(_:)`` returns nil where sealed failover is possible.
+/// A reason why sealed failover is not possible, as returned by ``Cluster/sealingObstacle(_:)``.
 package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
     case switchedOff
     case paused
     case asynchronous
     case standbyCluster
-    /// `/sync` names no standby that could take over.
+    /// `/sync` lists no standby that could take over.
     case nobodySynchronous
-    /// `successors` names no standby that could take over.
+    /// `successors` lists no standby that could take over.
     case noSuccessor
-    /// Where commits don't wait, only the fencer keeps a primary whose agent has died from writing beside the next one.
+    /// With asynchronous replication, only the fencer prevents split-brain if the primary's agent dies.
     case leaderWithoutFencer
-    /// These members run another program, an older version, or a PostgreSQL before 13.
+    /// These members run Patroni, an older version of patroni-swift, or PostgreSQL before 13.
     case members([MemberName])
     /// These synchronous standbys do not accept the leader's heartbeats, and the others are too few.
     case heartbeatsFail([MemberName])
 
-    /// The leader sends heartbeats all the same: a standby has to answer them before it gets into the list.
+    /// Whether the obstacle is an empty takeover list. The leader still sends heartbeats then, because a standby must
+    /// respond to them before it is listed.
     package var isEmptyList: Bool { [.nobodySynchronous, .noSuccessor, .leaderWithoutFencer].contains(self) }
 
     package var description: String {
@@ -40,15 +41,16 @@ package enum SealingObstacle: Sendable, Hashable, CustomStringConvertible {
 }
 
 extension Cluster {
-    /// The member that has taken over from `name` in the list. `name` may not know it yet: where a store can't change two keys at
-    /// once, the leader key follows. Only a dead leader's successor reports that it misses the leader before it.
+    /// Returns the member that has replaced `name` in the list. `name` might be unaware of it, because a DCS without
+    /// transactions updates the leader lock later. A listed leader is a successor only if it reports `name` as
+    /// unreachable.
     package func successor(of name: MemberName, in list: TakeoverList) -> MemberName? {
         guard let leader = list.leader, !leader.matches(name) else { return nil }
         return members.contains { $0.name.matches(leader) && $0.sealing?.missed == name } ? leader : nil
     }
 
-    /// The obstacle for reports and forecasts. The rules must not use it: failing heartbeats are the very situation in which an
-    /// unreachable leader steps down.
+    /// Returns the obstacle for reports and forecasts. The rules must not use it, because failing heartbeats are
+    /// exactly the situation in which an unreachable leader steps down.
     package func reportedSealingObstacle(_ settings: ClusterSettings) -> SealingObstacle? {
         if let obstacle = sealingObstacle(settings) { return obstacle }
         guard settings.isSynchronous, let unanswered = leaderMember?.sealing?.unanswered else { return nil }

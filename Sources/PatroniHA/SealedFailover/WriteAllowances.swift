@@ -1,10 +1,10 @@
-// The allowances of both lists as one: a primary accepts writes only while both allow it.
+// Combines the write allowances of both takeover lists. A primary accepts writes only while both allow it.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The settings say which list the heartbeats carry. But a standby may go by older settings, so a list that was carried limits the
-/// writes until the store has taken a newer version of it.
+/// The settings determine which list the heartbeats carry. A standby might still use older settings, so any list that
+/// was carried limits writes until the DCS has stored a newer version of it.
 package struct WriteAllowances: Sendable, Hashable {
     package private(set) var sync = WriteAllowance(.sync)
     package private(set) var successors = WriteAllowance(.successors)
@@ -14,9 +14,9 @@ package struct WriteAllowances: Sendable, Hashable {
     package var isExposed: Bool { sync.isExposed || successors.isExposed }
     package func isReplaced(_ me: MemberName) -> Bool { sync.isReplaced(me) || successors.isReplaced(me) }
 
-    // MARK: what is known of the lists
+    // MARK: List updates
 
-    /// `asked`: when the read began.
+    /// Records both lists from a DCS read. `requestedAt` is when the read started.
     package mutating func look(
         at cluster: Cluster, asked: Moment, answered: Moment, by me: MemberName, isPrimary: Bool,
         _ settings: ClusterSettings
@@ -41,7 +41,7 @@ package struct WriteAllowances: Sendable, Hashable {
         successors.leaderKeyWasOurs(at: asked)
     }
 
-    // MARK: heartbeats
+    // MARK: Heartbeats
 
     package mutating func carried(_ key: TakeoverList.Key, at now: Moment, by me: MemberName) -> KeyVersion? {
         sync.awaitAnswers(from: now)
@@ -67,7 +67,7 @@ package struct WriteAllowances: Sendable, Hashable {
     package var heardUntil: Moment? { sync.heardUntil }
     package func isHeard(at now: Moment) -> Bool { sync.isHeard(at: now) }
 
-    // MARK: until when
+    // MARK: Deadlines
 
     package func end(of me: MemberName) -> Moment? { Self.earlier(sync.end(of: me), successors.end(of: me)) }
 

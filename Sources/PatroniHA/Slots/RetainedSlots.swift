@@ -1,20 +1,22 @@
-// Replication slots that are kept for a while after their members went away: `retain_slots` in the leader's report.
+// Replication slots that are retained for a while after their members disappear. The leader publishes them as
+// `retain_slots`.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The leader's memory of slots that were in use. Their members may come back and want to go on where they were.
+/// The leader's record of recently used slots. Their members might return and resume from the same position.
 package struct RetainedSlots: Sendable, Hashable {
     private var lastUsed: [String: Moment] = [:]
 
     package init() {}
 
-    /// A new leader starts all timers anew: it can't know how long a member has been away (DCS-206).
+    /// Restarts all timers, because a new leader cannot determine how long a member has been absent (DCS-206).
     package init(inherited names: [String], at now: Moment) {
         for name in names { lastUsed[name] = now }
     }
 
-    /// Takes in which slots exist on the leader, and says which to keep and which have just been given up (DCS-061).
+    /// Records which slots exist on the leader, and returns the slots to keep and those that have just expired
+    /// (DCS-061).
     package mutating func update(
         existing: some Sequence<String>, cluster: Cluster, me: MemberName, ttl: Duration, at now: Moment
     ) -> (kept: [String], expired: [String]) {

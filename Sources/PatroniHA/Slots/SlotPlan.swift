@@ -1,9 +1,9 @@
-// From the slots that exist to those that ought to: what to create, drop and move.
+// Computes which replication slots to create, drop and advance to reach the desired state.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// A replication slot as the server shows it; temporary and failover slots are left out by the query.
+/// A replication slot that exists on the server. The query excludes temporary and failover slots.
 package struct ExistingSlot: Sendable, Hashable {
     package enum Kind: Sendable, Hashable {
         case physical
@@ -14,13 +14,13 @@ package struct ExistingSlot: Sendable, Hashable {
     package var kind: Kind
     package var isActive: Bool
     package var restart: LSN?
-    /// How far the consumer of a logical slot is.
+    /// The LSN that the consumer of a logical slot has confirmed.
     package var confirmed: LSN?
     /// The slot holds back vacuum on behalf of its consumer.
     package var hasTransactionHorizon: Bool
-    /// `wal_status` is `lost`: its consumer can never continue.
+    /// Whether `wal_status` is `lost`, so that the consumer can never resume.
     package var isLost: Bool
-    /// A logical slot needs the catalog's rows as they were for this transaction.
+    /// The oldest transaction whose catalog rows a logical slot needs.
     package var catalogHorizon: TransactionID?
 
     package init(
@@ -41,12 +41,12 @@ package struct ExistingSlot: Sendable, Hashable {
 
 package enum SlotAction: Sendable, Hashable {
     case create(String)
-    /// Only on a primary; standbys get copies.
+    /// Creates a logical slot on a primary. Replicas copy their logical slots instead.
     case createLogical(String, LogicalSlot)
     case drop(String, because: DropReason)
     case advance(String, to: LSN)
-    /// On a standby: the consumer has got so far on the primary. PostgreSQL itself goes no further than what has been
-    /// replayed (HA-272).
+    /// Advances a replica's slot to the consumer's position on the primary. PostgreSQL does not advance it beyond the
+    /// replayed LSN (HA-272).
     case advanceLogical(String, database: String, to: LSN)
 
     package var slot: String {
@@ -67,8 +67,9 @@ package enum SlotAction: Sendable, Hashable {
 }
 
 package enum SlotPlan {
-    /// `mayCleanHorizons`: there is a leader, and if it is this member it has been promoted (HA-280). `spared`: unknown slots
-    /// that are not due yet, according to ``UnmanagedSlots``.
+    /// Returns the actions to perform. `mayCleanHorizons` is true if there is a leader and, if that is this member, it
+    /// has been promoted (HA-280). `spared` lists unknown slots that ``UnmanagedSlots`` does not allow to be dropped
+    /// yet.
     package static func actions(
         wanted: WantedSlots, existing: [ExistingSlot], ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
         isPrimary: Bool = false, spared: Set<String> = []
@@ -111,7 +112,7 @@ package enum SlotPlan {
         return actions
     }
 
-    /// Logical slots that a standby has to copy from the primary, which has them (HA-273).
+    /// Returns the logical slots that exist on the primary and that a replica still has to copy (HA-273).
     package static func missing(_ wanted: WantedSlots, existing: [ExistingSlot]) -> [String] {
         let names = Set(existing.map(\.name))
         return wanted.logical.filter { $0.value.position != nil && !names.contains($0.key) }.keys.sorted()
@@ -132,10 +133,10 @@ package enum SlotPlan {
     }
 }
 
-/// `ignore_slots` of the dynamic configuration: slots that others manage (CFG-226, HA-284).
+/// The `ignore_slots` setting, which matches slots that are managed externally (CFG-226, HA-284).
 package struct IgnoredSlots: Sendable, Hashable {
     private var matchers: [JSONObject]
-    /// The database that Citus uses; it has slots of its own while Citus moves or splits a shard (HA-285).
+    /// The Citus database. Citus creates its own slots there while it moves or splits a shard (HA-285).
     private var citusDatabase: String?
 
     package init(_ cluster: Cluster, citusDatabase: String? = nil) {

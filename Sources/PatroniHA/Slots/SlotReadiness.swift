@@ -1,8 +1,8 @@
-// Which logical slots of a standby can be relied on after a failover (HA-275).
+// Determines which logical slots on a replica are safe to use after a failover (HA-275).
 
 import PatroniClusterModel
 
-/// A transaction's number. It begins anew after four billion, so only near ones can be compared.
+/// A 32-bit transaction ID. It wraps around, so only nearby IDs can be compared.
 package struct TransactionID: Sendable, Hashable {
     package let rawValue: UInt32
 
@@ -16,16 +16,17 @@ package struct TransactionID: Sendable, Hashable {
     package func isNewer(than other: Self) -> Bool { Int32(bitPattern: rawValue &- other.rawValue) > 0 }
 }
 
-/// A logical slot that was copied here needs old rows of the catalog. The primary keeps them from vacuum only since this member's
-/// own slot there holds anything back. Rows removed between the copy and that moment are removed here, too, by replay.
+/// A copied logical slot needs old catalog rows. The primary protects them from vacuum only once this member's physical
+/// slot there has a horizon. Rows that were removed between the copy and that time are also removed on this replica by
+/// replay.
 package struct SlotReadiness: Sendable, Hashable {
     private var safe: Set<String> = []
-    /// What the primary's slots of these names held back when this member's own slot began to.
+    /// The horizon of each logical slot on the primary at the time when this member's physical slot first had one.
     private var held: [String: TransactionID] = [:]
 
     package init() {}
 
-    /// These slots were copied anew.
+    /// Resets the state of slots that were copied again.
     package mutating func forget(_ names: some Sequence<String>) {
         for name in names {
             safe.remove(name)
@@ -33,11 +34,11 @@ package struct SlotReadiness: Sendable, Hashable {
         }
     }
 
-    /// The slots that are not known to be reliable yet. `here`: all logical slots of this server.
+    /// Returns the slots in `localSlots` that are not yet known to be safe.
     package func doubtful(_ here: some Sequence<String>) -> [String] { here.filter { !safe.contains($0) }.sorted() }
 
-    /// `ours`: what this member's own slot on the primary holds back; `there` and `here`: what the logical slots on both servers
-    /// do. Returns the slots that have become safe.
+    /// Returns the slots that have just become safe. `ownHorizon` is the horizon of this member's physical slot on the
+    /// primary. `primary` and `local` are the horizons of the logical slots on each server.
     package mutating func judge(
         ours: TransactionID?, there: [String: TransactionID], here: [String: TransactionID]
     ) -> [String] {
@@ -56,7 +57,8 @@ package struct SlotReadiness: Sendable, Hashable {
 }
 
 extension Cluster {
-    /// The member whose slot on the leader speaks for this one: itself, or the standby through which it gets its WAL.
+    /// Returns the member whose slot on the leader carries this member's feedback: the member itself, or the top of its
+    /// cascade.
     package func nextToLeader(from name: MemberName, tags: Tags) -> MemberName {
         var next = (name: name, tags: tags)
         var seen: Set<MemberName> = []

@@ -3,14 +3,14 @@
 import PatroniClusterModel
 import PatroniSupport
 
-/// Patroni notices a slot that a user created only when it reloads its list of slots, as after a start of PostgreSQL or
-/// of the agent and at the end of maintenance mode (HA-289). Consumers rely on that, so such a slot is dropped only after
-/// one of those events, and only if it then stays unused. Every drop is announced in an earlier round.
+/// Patroni detects a user-created slot only when it reloads its slot list, which happens after a start of PostgreSQL or
+/// the agent and at the end of maintenance mode (HA-289). Consumers rely on that, so such a slot is dropped only after
+/// one of those events, and only if it then stays unused. A warning is logged in an earlier round before every drop.
 package struct UnmanagedSlots: Sendable, Hashable {
-    /// The server in one round.
+    /// The state of the server during one round of slot management.
     package struct Server: Sendable, Hashable {
         package var postmaster: Int32
-        /// As `server_version_num`.
+        /// The version in the format of `server_version_num`.
         package var version: Int
         /// Another member is the leader, so consumers of the primary's slots do not return to this server.
         package var isFollower: Bool
@@ -30,7 +30,8 @@ package struct UnmanagedSlots: Sendable, Hashable {
 
     private enum State: Sendable, Hashable {
         case kept
-        /// Unused since an event. A change of `position` is use, too: consumers that poll are rarely seen active.
+        /// The slot has been unused since one of the events. A change of `position` also counts as use, because polling
+        /// consumers are rarely seen as active.
         case idle(since: Moment, position: LSN?)
         /// The agent managed the slot until its member or its setting was removed.
         case retired
@@ -38,7 +39,7 @@ package struct UnmanagedSlots: Sendable, Hashable {
 
     private var states: [String: State] = [:]
     private var managed: Set<String> = []
-    /// The postmaster of the last round. Nil before the first round and after maintenance mode.
+    /// The postmaster's PID in the last round. It is nil before the first round and after maintenance mode.
     private var postmaster: Int32?
 
     package init() {}
@@ -91,8 +92,9 @@ package struct UnmanagedSlots: Sendable, Hashable {
 }
 
 extension ExistingSlot {
-    /// A table synchronization slot, `pg_SUBSCRIPTION_sync_TABLE_SYSTEMID`, is inactive for as long as the table is being
-    /// copied, and only the subscriber can tell when that is over. Before version 16 a standby cannot serve one.
+    /// Whether PostgreSQL itself needs the slot. A table synchronization slot (`pg_SUBSCRIPTION_sync_TABLE_SYSTEMID`)
+    /// is inactive while the table is being copied, and only the subscriber can determine when that is over. Before
+    /// version 16, a replica cannot serve such a slot.
     fileprivate func isNeededByPostgres(on server: UnmanagedSlots.Server) -> Bool {
         if name == "pg_conflict_detection" { return true }
         let parts = name.split(separator: "_")

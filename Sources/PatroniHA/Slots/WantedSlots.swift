@@ -1,13 +1,13 @@
-// Which physical replication slots ought to exist on this member, and where they should stand.
+// Computes which replication slots should exist on this member, and their target positions.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// A physical slot that ought to exist.
+/// A physical slot that should exist.
 package struct WantedSlot: Sendable, Hashable {
-    /// How far its consumer is known to be: an inactive slot is moved there.
+    /// The consumer's last known LSN. An inactive slot is advanced to it.
     package var position: LSN?
-    /// Whether its consumer is expected to be connected here; nil: anything is fine.
+    /// Whether the consumer is expected to be connected to this server, or nil if either is acceptable.
     package var isExpectedActive: Bool?
 
     package init(position: LSN? = nil, isExpectedActive: Bool? = nil) {
@@ -16,11 +16,11 @@ package struct WantedSlot: Sendable, Hashable {
     }
 }
 
-/// A permanent logical slot: made on the primary, copied to members that may take over (HA-271).
+/// A permanent logical slot, which is created on the primary and copied to members that can be promoted (HA-271).
 package struct LogicalSlot: Sendable, Hashable {
     package var database: String
     package var plugin: String
-    /// How far its consumer is, as the leader says; nil: the leader has no such slot.
+    /// The consumer's LSN as reported by the leader, or nil if the leader has no such slot.
     package var position: LSN?
 
     package init(database: String, plugin: String, position: LSN? = nil) {
@@ -32,18 +32,19 @@ package struct LogicalSlot: Sendable, Hashable {
     package var kind: ExistingSlot.Kind { .logical(database: database, plugin: plugin) }
 }
 
-/// The slots that ought to exist on one member (HA-263 to HA-270).
+/// The slots that should exist on one member (HA-263 to HA-270).
 package struct WantedSlots: Sendable, Hashable {
     package var physical: [String: WantedSlot] = [:]
     package var logical: [String: LogicalSlot] = [:]
     /// This member, or one that streams from it, has logical slots to protect from vacuum (HA-276).
     package var needsHotStandbyFeedback = false
-    /// What is wrong with the configuration, for the agent's log.
+    /// Configuration errors, for the agent's log.
     package var complaints: [String] = []
 
     package init() {}
 
-    /// `isLeader`: this member runs as primary or standby leader. Servers from 11 on; older ones can't move slots.
+    /// Computes the desired slots of a member. `isLeader` is true for a primary or standby leader. It requires
+    /// PostgreSQL 11 or later, because older versions cannot advance slots.
     package static func on(
         _ me: MemberName, tags: Tags, isLeader: Bool, cluster: Cluster, settings: ClusterSettings
     ) -> WantedSlots {
@@ -62,13 +63,14 @@ package struct WantedSlots: Sendable, Hashable {
         var owners: [String: [MemberName]] = [:]
         for member in place.cluster.members where member.name != place.me && !member.tags.isArchiveOnly {
             let isOurs = place.replicatesFromUs(member)
-            // A member that never leads only keeps slots for standbys that really connect to it (HA-266).
+            // A member that cannot be promoted keeps slots only for the replicas that stream from it (HA-266).
             let isWanted = keepsForAll ? place.tags.mayLead || member.tags.upstream == place.me : isOurs
             guard isWanted else { continue }
             let slot = member.name.slotName
             owners[slot, default: []].append(member.name)
             var position = place.cluster.status.slots?[slot]
-            // A cascading member's slot on the leader stands still: the member itself knows better (HA-417).
+            // A cascading member's slot on the leader does not advance, so the member's own LSN is more recent
+            // (HA-417).
             if member.tags.upstream != nil, let own = member.position { position = max(own, position ?? .zero) }
             physical[slot] = WantedSlot(position: position, isExpectedActive: isOurs)
         }
@@ -78,7 +80,7 @@ package struct WantedSlots: Sendable, Hashable {
         }
     }
 
-    /// Slots of members that went away are kept for a while: they may come back (HA-267).
+    /// Adds the slots of absent members, which are retained for a while in case they return (HA-267).
     private mutating func addRetained(_ place: SlotPlace) {
         guard place.tags.mayLead else { return }
         for name in place.cluster.status.retainedSlots ?? [] where name != place.me.slotName && physical[name] == nil {
@@ -121,7 +123,7 @@ package struct WantedSlots: Sendable, Hashable {
     }
 }
 
-/// The member on which slots are wanted, and its cluster.
+/// The member whose slots are being computed, and its cluster.
 private struct SlotPlace {
     let me: MemberName
     let tags: Tags
@@ -129,14 +131,15 @@ private struct SlotPlace {
     let cluster: Cluster
     let settings: ClusterSettings
 
-    /// Does the member stream from this one, as things stand (HA-264, HA-265)?
+    /// Whether the member currently streams from this one (HA-264, HA-265).
     func replicatesFromUs(_ member: Member) -> Bool {
         guard let upstream = member.tags.upstream else { return isLeader }
         if upstream == me { return isLeader || member.name != cluster.leader?.name }
         return isLeader && cluster.member(upstream) == nil
     }
 
-    /// A standby cluster can't have them, nor can a standby that gets WAL through an archive only (HA-226, HA-277, HA-409).
+    /// Whether logical slots are possible. They are not in a standby cluster, or on a replica that gets its WAL only
+    /// from an archive (HA-226, HA-277, HA-409).
     var canHaveLogicalSlots: Bool {
         if settings.isStandbyCluster { return false }
         var next = (tags: tags, name: me)
@@ -161,7 +164,7 @@ private struct SlotPlace {
 }
 
 extension Cluster {
-    /// An operator has configured slots that outlive a change of the leader.
+    /// Whether an operator has configured slots that survive a leader change.
     package var hasPermanentSlots: Bool { !PermanentSlots.configured(self).isEmpty }
 }
 
@@ -185,7 +188,7 @@ package enum PermanentSlots {
             && name.utf8.allSatisfy { (0x61...0x7A).contains($0) || (0x30...0x39).contains($0) || $0 == 0x5F }
     }
 
-    /// Nil when the value describes no slot.
+    /// Parses a slot definition. Returns nil if it is invalid.
     package static func kind(_ value: JSON) -> Kind? {
         if value.isFalsy { return .physical(clusterType: nil) }
         guard let object = value.object else { return nil }

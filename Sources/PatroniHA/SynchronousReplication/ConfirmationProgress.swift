@@ -1,21 +1,21 @@
-// Notices a synchronous standby that is connected but confirms nothing.
+// Detects a synchronous standby that is connected but does not confirm any WAL.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// When packets are lost only on the way from a standby to the primary, its stream still says `streaming`, and every
-/// commit that waits for it hangs until TCP or `wal_sender_timeout` gives up. So a standby that has something to
-/// confirm and confirms nothing for half a ``ClusterSettings/ttl`` no longer counts as synchronous, until it has caught up.
-/// With a check every second it has left the set within the ttl: no write waits longer for a lost standby than it would
-/// for a lost primary.
+/// If packets are lost only from a standby to the primary, its state remains `streaming`, and every commit that waits
+/// for it hangs until TCP or `wal_sender_timeout` times out. A standby that has unconfirmed WAL and makes no progress
+/// for half of ``ClusterSettings/ttl`` is therefore not synchronous until it has caught up. The check runs every
+/// second, so the standby is removed within `ttl`, and a lost standby never blocks writes for longer than a lost
+/// primary would.
 package struct ConfirmationProgress: Sendable, Hashable {
     private struct Entry: Sendable, Hashable {
-        /// Folded.
+        /// The normalized member name.
         var name: String
         var position = LSN.zero
-        /// Since when the standby has had WAL to confirm without confirming any.
+        /// When the standby last made progress, if it has unconfirmed WAL.
         var owingSince: Moment?
-        /// The position that the standby must confirm before it counts again.
+        /// The LSN that a stalled standby must confirm before it can be synchronous again.
         var untrustedBelow: LSN?
     }
 
@@ -23,7 +23,7 @@ package struct ConfirmationProgress: Sendable, Hashable {
 
     package init() {}
 
-    /// How long a standby may owe a confirmation.
+    /// How long a standby can go without confirming pending WAL.
     package static func patience(_ settings: ClusterSettings) -> Duration { settings.ttl / 2 }
 
     /// The standbys that commits must not wait for.
@@ -45,7 +45,7 @@ package struct ConfirmationProgress: Sendable, Hashable {
             }
         }
         let end = now.status.position
-        // A standby that returns with a new stream begins anew.
+        // The state of a disconnected standby is discarded, so it starts fresh when it reconnects.
         entries = found.map { name, position in
             var entry = entries.first { $0.name == name } ?? Entry(name: name)
             if position >= end {

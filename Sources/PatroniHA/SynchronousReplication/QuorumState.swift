@@ -1,27 +1,27 @@
-// Quorum commit's state machine: which single change of `/sync` or of PostgreSQL comes next, and why none loses a commit.
+// The state machine for quorum commit. It selects the next single change to `/sync` or PostgreSQL so that no commit can
+// be lost.
 
-/// Where quorum commit stands (HA-198), as a value. Names are folded: PostgreSQL does not tell `A` from `a`.
+/// The state of quorum commit (HA-198). Names are normalized, because PostgreSQL compares them case-insensitively.
 ///
-/// Two promises meet. PostgreSQL acknowledges a commit when `count` of `names` have it. A race is won with the votes of
-/// `quorum + 1` voters, the winner's own among them, none of which is ahead of the winner. Nothing is lost when among
-/// any `quorum + 1` voters there is one of any `count` names: then the winner has what that one has. Counting the worst
-/// case gives ``isSafe`` (HA-199).
+/// PostgreSQL acknowledges a commit when `count` of `names` have it. A leader race is won with the votes of `quorum +
+/// 1` voters, including the winner, none of which is ahead of the winner. No commit is lost if every set of `quorum +
+/// 1` voters overlaps every set of `count` names, because the winner then has everything that the common member has.
+/// ``isSafe`` checks the worst case (HA-199).
 ///
-/// What `/sync` says is itself knowledge: as long as it was safe, every acknowledged commit is with all voters but
-/// `quorum`. So the next step needs no memory, and a crash between two steps leaves nothing unfinished that the next
-/// agent could not go on with.
+/// As long as `/sync` has been safe, every acknowledged commit is on all voters except at most `quorum`. The next step
+/// therefore needs no other state, and the next agent can continue after a crash between any two steps.
 package struct QuorumState: Sendable, Hashable {
-    /// `/sync` without its leader.
+    /// The standbys listed in `/sync`.
     package var voters: Set<String>
     package var quorum: Int
     /// How many of `names` every commit waits for.
     package var count: Int
     package var names: Set<String>
-    /// Those of `names` that hold everything from before `names` and `count` came into force.
+    /// The subset of `names` that has all WAL from before `names` and `count` took effect.
     package var confirmed: Set<String>
-    /// The standbys that ought to be synchronous.
+    /// The standbys that should be synchronous.
     package var active: Set<String>
-    /// How many standbys ought to have every commit.
+    /// The desired number of standbys that have each commit.
     package var wanted: Int
 
     package init(
@@ -40,44 +40,44 @@ package struct QuorumState: Sendable, Hashable {
     package enum Transition: Sendable, Hashable {
         /// Write `/sync`.
         case publish(voters: Set<String>, quorum: Int)
-        /// `/sync` promises more than PostgreSQL keeps: publish what is sure (HA-200).
+        /// `/sync` claims more than PostgreSQL guarantees, so it is reduced to what is certain (HA-200).
         case reset(voters: Set<String>, quorum: Int)
-        /// Let commits wait for `count` of these.
+        /// Make commits wait for `count` of these standbys.
         case wait(count: Int, of: Set<String>)
-        /// Standbys have yet to catch up; look again (HA-209).
+        /// Standbys still have to catch up, so the state must be checked again (HA-209).
         case restart
         case done
     }
 
-    /// Does any race's winner have every commit that PostgreSQL acknowledges? No member wins when more votes are needed
-    /// than there are voters; the leader itself needs none.
+    /// Whether the winner of any leader race has every acknowledged commit. If more votes are needed than there are
+    /// voters, no standby can win. The leader itself needs no votes.
     package static func isSafe(voters: Set<String>, quorum: Int, count: Int, names: Set<String>) -> Bool {
         quorum >= voters.count || voters.union(names).count <= quorum + count
     }
 
     package var isSafe: Bool { Self.isSafe(voters: voters, quorum: quorum, count: count, names: names) }
 
-    /// How many standbys commits are to wait for in the end.
+    /// The number of standbys that commits should eventually wait for.
     package var goalCount: Int { min(wanted, active.count) }
-    /// PostgreSQL waits for the right standbys, and for as many as it should.
+    /// Whether PostgreSQL waits for the desired standbys and the desired number of them.
     package var hasNamesAsWanted: Bool { names == active && count == goalCount }
-    /// How many of `names` are sure to have any acknowledged commit, old or new.
+    /// How many of `names` are certain to have any given acknowledged commit, old or new.
     private var sure: Int { min(count, confirmed.intersection(names).count) }
 
-    /// The next single step. Each leaves a safe state behind if it is carried out, and also if it is not (HA-202 to
-    /// HA-208).
+    /// Returns the next step. The state remains safe whether or not the step is carried out (HA-202 to HA-208).
     package func next() -> Transition {
         guard isSafe else { return .reset(canonical(names, names.count - sure)) }
         guard hasNamesAsWanted else { return changeNames() }
         if voters == active, quorum == active.count - goalCount { return .done }
         let least = active.count - sure
-        // With fewer confirmations more votes are needed: better than a cluster in which no member could take over.
+        // With fewer confirmations, more votes are required. That is better than a state in which no member can be
+        // promoted.
         let helps = sure > 0 && (voters.isEmpty || voters == active && least < quorum)
         return sure == goalCount || helps ? .publish(canonical(active, least)) : .restart
     }
 
-    /// PostgreSQL first when the present `/sync` allows it. Else all old and new standbys become voters first, with as many votes
-    /// needed as cover the names in force, the coming ones, and the commits acknowledged before.
+    /// Changes PostgreSQL first if the current `/sync` allows it. Otherwise all old and new standbys first become
+    /// voters, with a quorum that covers the current names, the new names and the commits acknowledged earlier.
     private func changeNames() -> Transition {
         if Self.isSafe(voters: voters, quorum: quorum, count: goalCount, names: active) {
             return .wait(count: goalCount, of: active)
@@ -89,7 +89,7 @@ package struct QuorumState: Sendable, Hashable {
         return .publish(canonical(everybody, needed))
     }
 
-    /// A quorum that can't be reached is written as no voters: only the leader may lead.
+    /// Represents an unreachable quorum as an empty voter set, which means that only the current leader is eligible.
     private func canonical(_ voters: Set<String>, _ quorum: Int) -> (voters: Set<String>, quorum: Int) {
         quorum >= voters.count ? ([], 0) : (voters, quorum)
     }

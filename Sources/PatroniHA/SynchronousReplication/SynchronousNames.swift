@@ -1,4 +1,4 @@
-// `synchronous_standby_names`, the standbys that commits wait for: reading and writing the setting.
+// Parses and formats the `synchronous_standby_names` setting.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -6,7 +6,7 @@ import PatroniSupport
 /// One value of the setting (HA-187).
 package struct SynchronousNames: Sendable, Hashable, Codable {
     package enum Method: Sendable, Hashable, Codable {
-        /// The first ones of the list that are connected.
+        /// Priority-based selection: the first connected standbys in the list.
         case first
         case any
 
@@ -14,11 +14,11 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
     }
 
     package var method: Method
-    /// How many of them a commit waits for.
+    /// The number of standbys that a commit waits for.
     package var count: Int
-    /// Without `*`.
+    /// The listed names, excluding `*`.
     package var names: [MemberName]
-    /// The list has `*`: any connected standby counts.
+    /// Whether the list contains `*`, which matches any connected standby.
     package var hasAnybody: Bool
 
     private enum CodingKeys: String, CodingKey { case method, count, names, hasAnybody }
@@ -32,7 +32,7 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
 
     /// Commits wait for no standby.
     package static let nobody = SynchronousNames(.first, 0, [])
-    /// Commits wait for any one standby, whichever comes (HA-188).
+    /// Commits wait for any one standby (HA-188).
     package static let anybody = anybody(.first)
     static func anybody(_ method: Method) -> SynchronousNames { SynchronousNames(method, 1, [], hasAnybody: true) }
     /// Commits wait for every one of these.
@@ -49,22 +49,24 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
         SynchronousNames(.first, count, names.sorted())
     }
 
-    /// Does every commit wait for this standby?
+    /// Whether every commit waits for this standby.
     package func waitsFor(_ name: MemberName) -> Bool {
         !hasAnybody && count >= names.count && names.contains { $0.matches(name) }
     }
 
-    /// The same in effect: order and case of the names don't matter where commits wait for all of them.
+    /// Whether both values have the same effect. The order and case of the names are irrelevant if commits wait for all
+    /// of them.
     package func means(_ other: SynchronousNames) -> Bool {
         count == other.count && method == other.method && hasAnybody == other.hasAnybody
             && (names == other.names || Set(names.map(\.folded)) == Set(other.names.map(\.folded)))
     }
 
-    /// PostgreSQL knows standbys by their names alone: another program that streams under a member's name confirms commits like
-    /// the member. For each such stranger one more confirmation is required, so that as many members as before confirm.
+    /// Requires one more confirmation for each impostor, so that the same number of members must confirm. An impostor
+    /// is another client that streams under a member's name. PostgreSQL identifies standbys only by name, so its
+    /// confirmations count like the member's.
     func with(_ strangers: [MemberName]) -> SynchronousNames { counting(strangers, 1) }
 
-    /// The part of the promise that holds for members alone while `strangers` may confirm commits, too.
+    /// Returns the guarantee that holds for the members alone if the impostors can also confirm commits.
     func without(_ strangers: [MemberName]) -> SynchronousNames { counting(strangers, -1) }
 
     private func counting(_ strangers: [MemberName], _ weight: Int) -> SynchronousNames {
@@ -74,7 +76,7 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
         return result
     }
 
-    /// The setting's text; nil when commits wait for no standby.
+    /// The value of the setting, or nil if commits wait for no standby.
     package var text: String? {
         let list = names.map { Self.quoted($0.shown) } + (hasAnybody ? ["*"] : [])
         guard let first = list.first else { return nil }
@@ -96,7 +98,7 @@ package struct SynchronousNames: Sendable, Hashable, Codable {
 }
 
 extension SynchronousNames {
-    /// Parses the setting as PostgreSQL does; nil for text that it would refuse.
+    /// Parses the setting as PostgreSQL does. Returns nil if PostgreSQL would reject it.
     package init?(parsing text: String) {
         guard var tokens = Self.tokens(text)?[...] else { return nil }
         guard !tokens.isEmpty else {
@@ -167,7 +169,7 @@ extension SynchronousNames {
         return tokens
     }
 
-    /// Consumes the text up to and including the closing quote. Two quotes stand for one.
+    /// Consumes the text up to and including the closing quote. A doubled quote is an escaped quote.
     private static func takeQuotedName(from rest: inout Substring.UnicodeScalarView) -> String? {
         var name = String.UnicodeScalarView()
         while let scalar = rest.popFirst() {
@@ -181,13 +183,13 @@ extension SynchronousNames {
     }
 }
 
-/// What decides about `synchronous_standby_names` (CFG-251).
+/// The source of the `synchronous_standby_names` value (CFG-251).
 package enum SynchronousStandbyNames: Sendable, Hashable {
-    /// The operator: not in synchronous mode.
+    /// Synchronous mode is off, so the operator's configured value applies.
     case configured
-    /// Synchronous mode; nil: none are synchronous at the moment.
+    /// The agent manages the value. It is nil if there is currently no synchronous standby.
     case managed(String?)
 
-    /// Synchronous mode, and commits wait.
+    /// Whether the agent manages the value and commits wait for a standby.
     package var isSomebody: Bool { if case .managed(let names?) = self { !names.isEmpty } else { false } }
 }

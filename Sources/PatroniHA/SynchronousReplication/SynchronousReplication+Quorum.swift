@@ -1,9 +1,10 @@
-// Quorum commit in terms of the members, their streams and the names PostgreSQL reads.
+// Applies the quorum commit state machine to the members, their replication streams and `synchronous_standby_names`.
 
 import PatroniClusterModel
 
 extension SynchronousReplication {
-    /// The next single step towards `goal`; the order of persisting, applying and confirming is ``QuorumState``'s.
+    /// Returns the next step towards `goal`. ``QuorumState`` determines the order in which changes are published,
+    /// applied and confirmed.
     mutating func quorumStep(_ now: View, _ goal: QuorumGoal) -> Step {
         let inForce = noteQuorum(now)
         guard now.sync.leader?.matches(now.me) == true else {
@@ -16,11 +17,11 @@ extension SynchronousReplication {
             names: inForce.hasAnybody ? [] : Set(inForce.names.map(\.folded)), confirmed: confirmed,
             active: Set(goal.members.map(\.folded)), wanted: goal.count)
         if !state.isSafe {
-            // The setting that was written last, and that the server has not read yet, may promise even less.
+            // The last value that was set might not have been loaded yet, and might guarantee even less.
             guard let told, told.means(inForce) else { return publish([], now, .mismatch) }
             return step(for: state.next(), now, goal, names)
         }
-        // A write or a setting that may still come into force is settled first: the next step builds on what holds now.
+        // Resolve any pending write or setting first, because the next step depends on the state that is in effect.
         if mayLand { return .publish(now.sync.unversioned, because: .settling) }
         if let told, !told.means(inForce) { return .setNames(told) }
         let wanted = goal.names(state.active.compactMap { names[$0] }, state.goalCount)
@@ -44,8 +45,8 @@ extension SynchronousReplication {
         }
     }
 
-    /// Notes the standbys that have everything from before the present names came into force (HA-183). A standby that was
-    /// confirmed under other names proves it again: meanwhile commits may have been acknowledged without it.
+    /// Records which standbys have all WAL from before the current names took effect (HA-183). A standby that was
+    /// confirmed under other names must catch up again, because commits might have been acknowledged without it.
     private mutating func noteQuorum(_ now: View) -> SynchronousNames {
         let inForce = read.names(now.status.names).without(strangers)
         if seen != inForce {
@@ -70,7 +71,7 @@ extension SynchronousReplication {
     }
 }
 
-/// What quorum commit is to arrive at.
+/// The target state of quorum commit.
 struct QuorumGoal {
     var members: [MemberName]
     var count: Int
@@ -81,7 +82,7 @@ struct QuorumGoal {
         members = picked
         isStrict = now.settings.isSynchronousModeStrict
         let isQuorum = now.settings.synchronousMode == .quorum
-        // On the way back to priorities commits wait for all remaining standbys (HA-192).
+        // During the transition back to priority mode, commits wait for all remaining standbys (HA-192).
         count = isQuorum ? now.settings.synchronousNodeCount : picked.count
         method = isQuorum && now.status.canWaitForAny ? .any : .first
     }

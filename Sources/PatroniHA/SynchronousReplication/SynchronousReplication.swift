@@ -1,23 +1,23 @@
-// Synchronous replication: keeps `/sync` and `synchronous_standby_names` in step, one step at a time.
+// Keeps `/sync` and `synchronous_standby_names` consistent, one step at a time.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Every member that `/sync` lists holds every acknowledged commit, so it may take over without loss. That stays true
-/// whatever happens between two steps, because the list shrinks before PostgreSQL waits for fewer, and grows only by
-/// members that PostgreSQL waits for already and that have caught up (HA-185). That is priority mode; the steps of
-/// quorum commit are those of ``QuorumState``.
+/// Maintains the invariant that every member listed in `/sync` has every acknowledged commit and can be promoted
+/// without data loss. It holds even after a failure between two steps, because the list shrinks before PostgreSQL waits
+/// for fewer standbys, and grows only by standbys that PostgreSQL already waits for and that have caught up (HA-185).
+/// This describes priority mode. ``QuorumState`` defines the steps for quorum commit.
 package struct SynchronousReplication: Sendable, Hashable {
-    /// What is looked at before each step.
+    /// The input for one step.
     package struct View: Sendable, Hashable {
         package var me: MemberName
         package var settings: ClusterSettings
         package var members: [Member]
-        /// What `/sync` says.
+        /// The contents of `/sync`.
         package var sync: SyncState
         package var status: SynchronousStatus
         package var now: Moment
-        /// Until then standbys have time to come (back) to a primary that has just started (HA-191).
+        /// The deadline for standbys to reconnect to a primary that has just started (HA-191).
         package var graceUntil: Moment?
 
         package init(
@@ -35,13 +35,13 @@ package struct SynchronousReplication: Sendable, Hashable {
     }
 
     package enum Step: Sendable, Hashable {
-        /// Write `/sync`, on condition that it still has the version that was looked at.
+        /// Write `/sync` if its version is still the one that was read.
         case publish(SyncState, because: Cause)
-        /// Let commits wait for these.
+        /// Set `synchronous_standby_names` to this value.
         case setNames(SynchronousNames)
-        /// Give `synchronous_standby_names` back to the operator.
+        /// Restore the operator's configured `synchronous_standby_names`.
         case useConfigured
-        /// Everything is as it should be.
+        /// No change is needed.
         case steady
         /// Standbys have yet to catch up.
         case wait
@@ -54,47 +54,50 @@ package struct SynchronousReplication: Sendable, Hashable {
         case disabled
         /// The key names another leader (HA-186).
         case otherLeader(MemberName)
-        /// The key lists a standby that PostgreSQL does not wait for, or stems from another mode (HA-186, HA-192).
+        /// The key lists a standby that PostgreSQL does not wait for, or was written in another mode (HA-186, HA-192).
         case mismatch
         /// A standby is about to leave the set.
         case shrinking
-        /// A write without an answer may still land; the condition of this one makes it fail.
+        /// An earlier write with an unknown outcome might still be applied. This write changes the version, so that it
+        /// fails.
         case settling
         case confirmed
         /// A step of quorum commit.
         case quorum
     }
 
-    /// What the server was last seen to wait for.
+    /// The last observed value of `synchronous_standby_names`.
     var seen: SynchronousNames?
-    /// What the server's setting said when it was last read, taken apart.
+    /// Caches the parsed value of the server's setting.
     var read = ReadNames()
-    /// The value that this agent last set. Until it has set one, another value may be on its way into force.
+    /// The value that this agent last set. Until it has set one, a value from an earlier agent might still take effect.
     private var ordered: SynchronousNames?
-    /// The same without the strangers that were counted in.
+    /// The last value that was set, without the extra confirmations for impostors.
     var told: SynchronousNames? { ordered?.without(strangers) }
-    /// Members whose names other programs use, too, to stream from here.
+    /// The member names that other replication clients are also using on this server.
     package private(set) var strangers: [MemberName] = []
-    /// The end of the WAL when `seen` changed: a standby that has reached it has everything from before.
+    /// The WAL end when `observedNames` last changed. A standby that has reached this LSN has all earlier commits.
     var mark = LSN.zero
-    /// The standbys that have reached the mark since, each kept while commits wait for it (HA-184).
+    /// The standbys that have reached `catchUpTarget`. Each one stays in the set while commits wait for it (HA-184).
     var confirmed: Set<String> = []
-    /// A write whose answer was lost may still land. An earlier agent may have left one, so this begins as true.
+    /// Whether a write with an unknown outcome might still be applied. It is initially true, because an earlier agent
+    /// might have left one.
     private(set) var mayLand = true
-    /// The notes were made for quorum commit. When the mode changes, they begin anew.
+    /// Whether the tracked state belongs to quorum commit. The state is reset when the mode changes.
     private var countedVotes = false
-    /// How far the standbys' confirmations get.
+    /// Tracks whether the standbys keep confirming WAL.
     package private(set) var progress = ConfirmationProgress()
-    /// An older view is ignored. If the DCS itself has gone back in time, the agent starts with a new value of this type.
+    /// The version of this agent's last write. Older versions are ignored. After a DCS restore, the agent replaces this
+    /// whole value.
     package private(set) var lastWritten: KeyVersion?
-    /// Something was written since the beginning.
+    /// Whether this agent has attempted to write `/sync`.
     package private(set) var hasTried = false
-    /// As a standby: should this member be promoted, its very first commit waits.
+    /// On a replica, whether the setting is prepared so that the very first commit after a promotion is synchronous.
     package var isReady = false
 
     package init() {}
 
-    /// The next single step.
+    /// Returns the next step.
     package mutating func step(_ now: View) -> Step {
         let found = now.settings.useSlots ? now.status.streams.filter { $0.isStranger && $0.isStreaming } : []
         strangers = found.map(\.name)
@@ -105,14 +108,14 @@ package struct SynchronousReplication: Sendable, Hashable {
         return step
     }
 
-    /// The next step, with the strangers left out.
+    /// Returns the next step for a view that has no impostors.
     private mutating func next(_ now: View) -> Step {
         if let last = lastWritten?.number, let read = now.sync.version?.number, read < last { return .wait }
         guard now.settings.managesSynchronousStandbys else {
             return now.sync.isEmpty && !(mayLand && hasTried)
                 ? .useConfigured : .publish(.none, because: .disabled)
         }
-        // Another member has taken `/sync` over from this one: writing it now would lose commits.
+        // Another member has taken over `/sync` from this one, so overwriting it would lose commits.
         if let leader = now.sync.leader, !leader.matches(now.me),
             now.members.contains(where: { $0.name.matches(leader) && $0.sealing?.missed == now.me })
         {
@@ -125,7 +128,7 @@ package struct SynchronousReplication: Sendable, Hashable {
             seen = nil
             confirmed = []
         }
-        // A standby that reports that it can't reach this leader confirms nothing, whatever its stream still claims.
+        // A standby that reports this leader as unreachable confirms nothing, even if it is still listed as streaming.
         let unreachable = now.members.filter { $0.sealing?.missed == now.me }.map(\.name.folded)
         let picked = Self.pick(now, stalled: progress.stalled.union(unreachable))
         return countsVotes ? quorumStep(now, QuorumGoal(now, picked)) : priorityStep(now, picked)
@@ -154,16 +157,16 @@ package struct SynchronousReplication: Sendable, Hashable {
         return ready.count == picked.count ? .steady : .wait
     }
 
-    /// The names were written, and commits have been seen to wait. Commits acknowledged until now may be on no standby, so one
-    /// that isn't listed yet has to prove from here on that it has them.
+    /// Records that the setting took effect. Earlier commits might not be on any standby, so an unlisted standby must
+    /// first catch up to this point.
     package mutating func namesWereSet(_ names: SynchronousNames) {
         (seen, ordered, confirmed) = (nil, names, [])
     }
 
-    /// The server may show the names, but it is unknown whether commits wait.
+    /// Records that the setting might be visible although it is unknown whether commits wait.
     package mutating func namesWereNotSet() { (ordered, isReady) = (nil, false) }
 
-    /// How writing `/sync` went.
+    /// Records the outcome of a write to `/sync`.
     package mutating func learned(_ outcome: WriteOutcome) {
         hasTried = true
         switch outcome {
@@ -185,7 +188,8 @@ package struct SynchronousReplication: Sendable, Hashable {
         .publish(SyncState(leader: now.me, standbys: standbys.sorted()), because: cause)
     }
 
-    /// Notes the standbys that have caught up since commits wait for them (HA-182).
+    /// Records which standbys have caught up since commits started waiting for them (HA-182), and returns the effective
+    /// setting.
     private mutating func note(_ now: View) -> SynchronousNames {
         let inForce = read.names(now.status.names).without(strangers)
         if seen != inForce {
@@ -205,7 +209,7 @@ package struct SynchronousReplication: Sendable, Hashable {
     }
 }
 
-/// The setting hardly ever changes, and it is looked at every second.
+/// Caches the parsed setting, which is read every second but rarely changes.
 struct ReadNames: Sendable, Hashable {
     private var text = ""
     private var names = SynchronousNames.nobody
@@ -220,10 +224,10 @@ struct ReadNames: Sendable, Hashable {
 }
 
 extension SyncState {
-    /// As it is to be written: the version comes from the store.
+    /// The state without its version, which the DCS assigns on write.
     package var unversioned: SyncState { SyncState(leader: leader, quorum: quorum, standbys: standbys) }
 
-    /// Does the leader's commit wait for this member, as far as the store knows (HA-155)?
+    /// Whether the leader's commits wait for the member, according to the DCS (HA-155).
     package func isWaiting(for name: MemberName, leader: MemberName?) -> Bool {
         guard let leader, self.leader?.matches(leader) == true else { return false }
         return !leader.matches(name) && hasStandby(name)

@@ -1,9 +1,9 @@
-// Which standbys ought to be synchronous, out of those that stream.
+// Selects the synchronous standbys from the streaming replicas.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// One standby's stream as the primary sees it.
+/// One replica's replication connection, as seen by the primary.
 package struct StandbyStream: Sendable, Hashable {
     /// The member's name, as `application_name`.
     package var name: MemberName
@@ -13,7 +13,8 @@ package struct StandbyStream: Sendable, Hashable {
     package var written: LSN?
     package var flushed: LSN?
     package var replayed: LSN?
-    /// The stream has the member's name but not the member's slot, though that exists: another program streams here.
+    /// Whether the connection has a member's name but does not use that member's existing slot, which means that it
+    /// belongs to another client.
     package var isStranger: Bool
 
     package init(
@@ -40,16 +41,17 @@ package struct StandbyStream: Sendable, Hashable {
     }
 }
 
-/// What the primary says about its synchronous replication.
+/// The synchronous replication status of the primary.
 package struct SynchronousStatus: Sendable, Hashable {
-    /// `synchronous_standby_names` as it is in force.
+    /// The effective value of `synchronous_standby_names`.
     package var names: String
-    /// `synchronous_commit`.
+    /// The value of `synchronous_commit`.
     package var commitLevel: String
     /// The end of the primary's WAL.
     package var position: LSN
     package var streams: [StandbyStream]
-    /// PostgreSQL 10 and later know `ANY n (...)`; before, the first ones are waited for (HA-194).
+    /// Whether the server supports `ANY n (...)`, as PostgreSQL 10 and later do. Older versions wait for the first
+    /// standbys in the list (HA-194).
     package var canWaitForAny: Bool
 
     package init(
@@ -72,8 +74,8 @@ extension SynchronousReplication {
         var position: LSN
     }
 
-    /// The best ones, as many as are wanted, best first (HA-178 to HA-181). With quorum commit all of them: each additional
-    /// voter can replace another.
+    /// Returns the configured number of synchronous standbys, best first (HA-178 to HA-181). With quorum commit it
+    /// returns all eligible ones, because each additional voter can replace another.
     package static func pick(_ now: View, stalled: Set<String> = []) -> [MemberName] {
         let candidates = candidates(now)
         // A single candidate can only be compared with the primary itself (HA-180).
@@ -89,12 +91,13 @@ extension SynchronousReplication {
         let (leading, others) = (chosen.filter(\.mayLead).map(\.name), chosen.filter { !$0.mayLead }.map(\.name))
         let wanted = now.settings.synchronousNodeCount
         guard now.settings.synchronousMode == .quorum else { return Array((leading + others).prefix(wanted)) }
-        // A standby that can't lead may be ahead of all that can (HA-211).
+        // Standbys that cannot be promoted come last, because they might be ahead of all that can (HA-211).
         let voters = leading + awaited(now, except: leading + others)
         return voters + others.prefix(max(0, wanted - voters.count))
     }
 
-    /// Members that were synchronous before, run, and are on their way to a primary that has just started (HA-191).
+    /// Returns the running, previously synchronous members that are expected to reconnect to a newly started primary
+    /// (HA-191).
     private static func awaited(_ now: View, except present: [MemberName]) -> [MemberName] {
         guard let end = now.graceUntil, now.now < end else { return [] }
         let names = SynchronousNames(parsing: now.status.names)?.names ?? []
@@ -105,7 +108,7 @@ extension SynchronousReplication {
         .map(\.name)
     }
 
-    /// Running members that stream from here and may be synchronous, best first.
+    /// Returns the running members that stream from this server and can be synchronous, best first.
     private static func candidates(_ now: View) -> [Candidate] {
         let members = now.members.filter { $0.isRunning && $0.tags.maySync && !$0.name.matches(now.me) }
         let streams = now.status.streams.filter { $0.position(now.status.commitLevel) != nil }
@@ -116,7 +119,7 @@ extension SynchronousReplication {
                     name: member.name, priority: member.tags.syncPriority, mayLead: member.mayLead,
                     syncState: $0.syncState, position: $0.position(now.status.commitLevel) ?? .zero)
             }
-            // A stream whose standby is gone stays for a while beside the new one.
+            // A dead connection can remain listed for a while together with the standby's new one.
             if let best = own.min(by: isBetter) { candidates.append(best) }
         }
         return candidates.sorted(by: isBetter)
@@ -129,7 +132,8 @@ extension SynchronousReplication {
         return left.name < right.name
     }
 
-    /// The member is about to move behind another standby, which streams already: not worth waiting for.
+    /// Whether the member is about to cascade from another replica that is already streaming, so that commits should
+    /// not wait for it.
     private static func cascades(_ member: Member, _ members: [Member], _ streams: [StandbyStream]) -> Bool {
         if member.tags.upstream == nil { return false }
         var current = member

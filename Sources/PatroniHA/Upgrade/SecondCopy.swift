@@ -1,9 +1,9 @@
-// Whether the upgraded cluster has an up-to-date replica, which makes copies of the old cluster dispensable.
+// Determines whether the upgraded cluster has an up-to-date replica, so that copies of the old cluster can be deleted.
 
 import PatroniClusterModel
 
-/// Members publish their positions at different moments, so under load a replica might never appear level with the leader. A
-/// replica counts once it has replayed a position that the leader published earlier.
+/// Members publish their LSNs at different times, so under load a replica might never appear level with the leader. A
+/// replica is considered up to date once it has replayed an LSN that the leader published earlier.
 package struct SecondCopy: Sendable {
     private var target: (cluster: SystemIdentifier?, position: LSN)?
 

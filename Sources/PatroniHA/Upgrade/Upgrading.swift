@@ -1,4 +1,4 @@
-// The cluster goes to a new major version of PostgreSQL: what is this member's part?
+// Rules for this member's part in a major version upgrade of the cluster.
 
 import PatroniClusterModel
 
@@ -44,7 +44,7 @@ enum Upgrading {
 
     private static func task(_ now: Situation) -> MajorUpgrade.Task {
         guard let cluster = now.cluster, let upgrade = cluster.upgrade else { return .nothing }
-        // A plan from before the cluster was made anew says nothing about this one.
+        // A plan from before the cluster was re-created does not apply.
         if upgrade.isOpen, cluster.identifier != upgrade.newIdentifier { return .nothing }
         let leads = now.isPrimary && now.holdsLeaderKey && now.facts.renewal == .held && now.server.refusal == nil
         return upgrade.task(own: now.systemIdentifier, leads: leads)

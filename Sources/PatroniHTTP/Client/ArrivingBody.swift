@@ -1,9 +1,9 @@
-// A body that is read while it arrives, such as a watch's.
+// A response body that is read as it arrives, such as that of a watch.
 
 import NIOCore
 import Synchronization
 
-/// Hands pieces from the event loop to the task that reads them.
+/// Passes chunks from the event loop to the reading task.
 final class ArrivingBody: Sendable {
     private static let limit = 1 << 20
 
@@ -18,7 +18,7 @@ final class ArrivingBody: Sendable {
         (pieces, arrival) = AsyncThrowingStream.makeStream()
     }
 
-    /// A body that was dropped has no reader any more.
+    /// Closes the connection, because a released body has no reader.
     deinit { close() }
 
     var isFull: Bool { waiting.load(ordering: .relaxed) > Self.limit }
@@ -33,13 +33,13 @@ final class ArrivingBody: Sendable {
         arrival.finish(throwing: failure)
     }
 
-    /// The reader has taken a piece: the server may go on.
+    /// Records that the reader has consumed a chunk, and resumes reading if the buffer is no longer full.
     func took(_ count: Int) {
         let before = waiting.subtract(count, ordering: .relaxed).oldValue
         if before > Self.limit, before - count <= Self.limit { channel.read() }
     }
 
-    /// Ends the connection, unless the body was read to its end and the connection carries other requests.
+    /// Closes the connection, unless the body is complete and the connection might be serving other requests.
     func close() {
         if !hasEnded.exchange(true, ordering: .relaxed) { channel.close(promise: nil) }
     }

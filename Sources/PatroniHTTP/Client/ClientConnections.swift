@@ -1,4 +1,4 @@
-// The connections made with one version of the client's certificates.
+// The connection pool for one version of the client certificates.
 
 import NIOCore
 import NIOHTTP1
@@ -13,33 +13,34 @@ import SystemPackage
 struct ConnectionOptions: Sendable {
     /// Host names that are not resolved, each with the address to connect to.
     var addresses: [String: String]
-    /// A certificate for an address in `addresses` is accepted in addition to one for the host name.
+    /// Whether a certificate for an address in `addresses` is accepted in addition to one for the host name.
     var acceptsAddressCertificates: Bool
     /// A connection that has been idle for longer is not reused. Servers close theirs after a minute or more.
     var idleLimit: Duration
     var hosts: HostCache
 }
 
-/// Kept connections that share their TLS settings. Each user holds a reference; releasing the last one closes them.
+/// Pooled connections that share their TLS settings. Each user holds a reference, and releasing the last one closes the
+/// connections.
 final class ClientConnections: Sendable {
     private struct State {
-        /// All that are open, to close them at the end.
+        /// All open connections, so that they can be closed with the pool.
         var open: [ObjectIdentifier: any Channel] = [:]
-        /// Those that wait for the next request, the latest last.
+        /// The connections that are available for reuse, the most recently used last.
         var idle: [Origin: [(channel: any Channel, since: NIODeadline)]] = [:]
         var isClosed = false
     }
 
     let options: ConnectionOptions
     let tls: ClientTLSSettings
-    /// The files' state when they were read.
+    /// The state of the certificate files when they were read.
     let stamps: [FileStamp?]
     private let settings: TLSConfiguration
-    /// Made for the first request over TLS: it reads the system's authorities, which takes time and memory.
+    /// The TLS context. It is created on the first TLS request, because loading the system CAs takes time and memory.
     private let context = Mutex<NIOSSLContext?>(nil)
     private let state = Mutex(State())
 
-    /// Reads the certificates. Blocking.
+    /// Reads the certificates. This call blocks.
     init(_ tls: ClientTLSSettings, _ options: ConnectionOptions) throws(HTTPFailure) {
         self.tls = tls
         self.options = options
@@ -47,7 +48,7 @@ final class ClientConnections: Sendable {
         stamps = FileStamp.all(tls.files)
         settings = try TLSConfiguration(tls)
         if tls.identity != nil {
-            // A certificate and a key that don't belong together are halfway through being replaced.
+            // A certificate and key that do not match are in the middle of being replaced.
             do { _ = try makeContext() } catch {
                 throw .tls(
                     "client certificate \(tls.identity?.certificateFile ?? "") and its key can't be used: \(error)")
@@ -55,7 +56,7 @@ final class ClientConnections: Sendable {
         }
     }
 
-    /// Blocking.
+    /// Creates and caches the TLS context. This call blocks.
     private func makeContext() throws -> NIOSSLContext {
         let made = try NIOSSLContext(configuration: settings)
         context.withLock { $0 = made }
@@ -73,9 +74,9 @@ final class ClientConnections: Sendable {
         for channel in all { channel.close(promise: nil) }
     }
 
-    // MARK: requests
+    // MARK: Requests
 
-    /// Sends a request, and waits for its answer: for all of it, or without `maximumBody` for its head.
+    /// Sends a request and waits for the complete response, or only for its head if `maximumBody` is nil.
     func perform(
         _ request: HTTPRequest, by deadline: NIODeadline, maximumBody: Int?
     ) async throws(HTTPFailure) -> Exchange.Answer {
@@ -149,7 +150,7 @@ final class ClientConnections: Sendable {
             to: host, by: deadline, lookupAllowance: .nanoseconds(request.lookupAllowance.inNanoseconds))
     }
 
-    // MARK: kept connections
+    // MARK: Pooled connections
 
     private func remember(_ channel: any Channel) {
         let key = ObjectIdentifier(channel)
@@ -172,7 +173,7 @@ final class ClientConnections: Sendable {
         }
     }
 
-    /// When one idle connection has turned out to be broken, the older ones to the same server probably are too.
+    /// Closes all idle connections to a server. If one of them is broken, the older ones probably are too.
     private func closeIdle(_ origin: Origin) {
         let idle = state.withLock { $0.idle.removeValue(forKey: origin) } ?? []
         for connection in idle { connection.channel.close(promise: nil) }

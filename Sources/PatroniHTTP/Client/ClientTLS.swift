@@ -1,4 +1,4 @@
-// The client's TLS settings in the library's terms. Files are read at once, so that mistakes show at the start.
+// Converts the client TLS settings for NIOSSL. Files are read immediately, so that errors appear at startup.
 
 import NIOSSL
 import PatroniConfiguration

@@ -1,13 +1,13 @@
-// One request and its answer, on the connection that carries them.
+// Sends one request on a connection and receives its response.
 
 import NIOCore
 import NIOHTTP1
 import NIOTLS
 import Synchronization
 
-/// What a connection is given to do.
+/// A request that is handed to a connection, with the promise for its response.
 struct Exchange: Sendable {
-    /// An answer whose body is complete, or still on its way.
+    /// A response whose body is either complete or still streaming.
     struct Answer: Sendable {
         var whole: HTTPAnswer
         var rest: ArrivingBody?
@@ -15,24 +15,24 @@ struct Exchange: Sendable {
 
     let head: HTTPRequestHead
     let body: [UInt8]?
-    /// For messages.
+    /// The request target, for use in messages.
     let target: String
-    /// When the answer must be here: all of it, or its head where the body is handed over as it arrives.
+    /// The deadline for the complete response, or for its head if the body is streamed.
     let deadline: NIODeadline
-    /// How many bytes of the body are kept; nil: it is handed over as it arrives.
+    /// The maximum size of a buffered body in bytes. If nil, the body is streamed.
     let maximumBody: Int?
     let answer: EventLoopPromise<Answer>
-    /// Takes the connection back once the answer is complete.
+    /// Returns the connection to its pool once the response is complete.
     let release: @Sendable (any Channel) -> Void
 }
 
-/// What went wrong on a new connection before its first request was written. A handshake begins at once, and its failure would
-/// otherwise look like a closed connection.
+/// An error on a new connection before its first request was written. The TLS handshake starts immediately, and its
+/// failure would otherwise appear as a closed connection.
 final class EarlyFailure: Sendable {
     let error = Mutex<(any Error)?>(nil)
 }
 
-/// Writes a request, and collects its answer. A connection carries one exchange at a time.
+/// Writes a request and collects its response. A connection handles one exchange at a time.
 final class ExchangeHandler: ChannelDuplexHandler {
     typealias InboundIn = HTTPClientResponsePart
     typealias OutboundIn = Exchange
@@ -47,7 +47,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     private var progress: Progress?
-    /// The server can read: over TLS only after the handshake.
+    /// Whether the server can receive the request. With TLS, that requires a completed handshake.
     private var isReady: Bool
 
     private let early: EarlyFailure
@@ -80,7 +80,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     private func begin(_ head: HTTPResponseHead, _ context: ChannelHandlerContext) {
-        // A server that speaks unasked is not to be trusted with the next request.
+        // Close the connection on an unsolicited response, because it cannot be trusted with the next request.
         guard var now = progress else { return context.close(promise: nil) }
         now.head = head
         now.answer = HTTPAnswer(status: Int(head.status.code), headers: head.headers.map { ($0.name, $0.value) })
@@ -104,7 +104,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         guard let done = progress else { return }
         progress = nil
         done.timer?.cancel()
-        // Released first, so that the next request finds the connection.
+        // Release the connection first, so that the next request can reuse it.
         if done.head?.isKeepAlive == true {
             done.exchange.release(context.channel)
         } else {
@@ -117,12 +117,12 @@ final class ExchangeHandler: ChannelDuplexHandler {
         }
     }
 
-    /// A reader that falls behind holds up the server, not this process's memory.
+    /// Applies backpressure, so that a slow reader stalls the server instead of growing this process's memory.
     func read(context: ChannelHandlerContext) {
         if progress?.rest?.isFull != true { context.read() }
     }
 
-    // MARK: what goes wrong
+    // MARK: Failures
 
     private func runOut(_ context: ChannelHandlerContext) {
         guard let target = progress?.exchange.target else { return }

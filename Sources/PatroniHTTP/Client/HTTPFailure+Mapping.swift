@@ -1,4 +1,4 @@
-// The network library's errors in an operator's words.
+// Translates SwiftNIO errors into messages for administrators.
 
 import Glibc
 import NIOCore
@@ -12,7 +12,7 @@ extension HTTPFailure {
         case let error as NIOConnectionError: self = .cannotConnect("\(target): \(Self.reason(error))")
         case let error as IOError:
             let text = Self.text(errno: error.errnoCode)
-            // Only an error while the connection is opened proves that nothing was sent.
+            // Only an error while connecting proves that nothing was sent.
             self =
                 error.errnoCode == ECONNREFUSED || error.errnoCode == EHOSTUNREACH || error.errnoCode == ENETUNREACH
                 ? .cannotConnect("\(target): \(text)") : .broken("\(target): \(text)")
@@ -23,7 +23,7 @@ extension HTTPFailure {
                 self = .broken("\(target): the connection was closed (\(error))")
             }
         case let error as NIOSSLExtraError: self = .tls("\(target): \(error.description)")
-        // The server broke off: it may have read the request before.
+        // The server closed the connection abruptly, and it might already have read the request.
         case NIOSSLError.uncleanShutdown: self = .broken("\(target): the connection broke off")
         case is NIOSSLError, is BoringSSLError: self = .tls("\(target): \(TLSWords.explain(error))")
         case is CancellationError: self = .timedOut("\(target): cancelled")

@@ -1,4 +1,4 @@
-// The client's messages: requests, answers and failures.
+// The requests, responses and failures of the HTTP client.
 
 import PatroniSupport
 
@@ -15,7 +15,7 @@ package struct HTTPRequest: Sendable {
     }
 
     package var method: Method
-    /// Absolute, `http://` or `https://`.
+    /// An absolute `http://` or `https://` URL.
     package var url: String
     package var headers: [(name: String, value: String)]
     package var body: [UInt8]?
@@ -35,13 +35,13 @@ package struct HTTPRequest: Sendable {
         self.body = body
     }
 
-    /// Adds the header of basic authentication.
+    /// Adds a basic authentication header.
     package mutating func authorize(username: String, password: String) {
         headers.append(("Authorization", "Basic " + Base64.encode("\(username):\(password)")))
     }
 }
 
-/// A complete answer, whatever its status.
+/// A complete response with any status.
 package struct HTTPAnswer: Sendable {
     package var status: Int
     package var headers: [(name: String, value: String)]
@@ -53,9 +53,9 @@ package struct HTTPAnswer: Sendable {
         self.body = body
     }
 
-    /// The body as text; bytes that are no UTF-8 are replaced.
+    /// The body as text. Invalid UTF-8 sequences are replaced.
     package var text: String { String(decoding: body, as: UTF8.self) }
-    /// Nil when the body is no JSON.
+    /// The parsed body, or nil if it is not valid JSON.
     package var json: JSON? { try? JSON.parse(body) }
 
     package var isSuccess: Bool { (200..<300).contains(status) }
@@ -65,15 +65,16 @@ package struct HTTPAnswer: Sendable {
     }
 }
 
-/// Why there is no answer. Every text is one line that names the address and the reason.
+/// The reason why a request received no response. Each message is one line with the address and the cause.
 package enum HTTPFailure: Error, Sendable, Hashable, CustomStringConvertible {
-    /// No connection: the request was certainly not sent.
+    /// No connection was established, so the request was not sent.
     case cannotConnect(String)
-    /// The deadline passed: the request may have been sent.
+    /// The deadline passed. The request might have been sent.
     case timedOut(String)
-    /// The server's certificate, or ours, or TLS itself is the reason.
+    /// A certificate was rejected or the TLS handshake failed.
     case tls(String)
-    /// The connection broke before the answer was complete, or the answer is no HTTP: the request may have been sent.
+    /// The connection broke before the response was complete, or the response is not valid HTTP. The request might have
+    /// been sent.
     case broken(String)
     case tooLarge(limit: Int)
 

@@ -1,4 +1,4 @@
-// The one HTTP client, for the stores and the other members' REST APIs. Every call ends by its deadline.
+// The HTTP client for the DCS and for other members' REST APIs. Every call returns by its deadline.
 
 import Logging
 import NIOCore
@@ -7,20 +7,20 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-/// Sends requests over kept connections, HTTP/1.1 only, redirects not followed. Certificates that are renewed in their
-/// files are used soon after.
+/// Sends HTTP/1.1 requests over pooled connections. Redirects are not followed. Renewed certificate files are picked up
+/// automatically.
 package final class HTTPTransport: Sendable {
     private let choice: Mutex<ConnectionChoice>
     private let addresses: [String: String]
     private let time: any TimeSource
     private let logger: Logger?
-    /// When the certificates' files are checked next, and how long to wait between checks.
+    /// When the certificate files are next checked for changes.
     private let nextLook: Mutex<Moment>
     private let pause: Duration
 
-    /// Fails when a certificate or key of `tls` can't be used. Names in `addresses` are not looked up: the connection
-    /// goes to the address given there, and the certificate must still be the name's. With
-    /// `acceptsAddressCertificates`, a certificate for that address is accepted too.
+    /// Throws if a certificate or key in `tls` is unusable. Host names in `addresses` are not resolved. The connection
+    /// goes to the given address, and the certificate must still match the name. If `acceptsAddressCertificates` is
+    /// true, a certificate for that address is also accepted.
     package init(
         tls: ClientTLSSettings = ClientTLSSettings(), addresses: [String: String] = [:],
         acceptsAddressCertificates: Bool = false, hosts: HostCache = .shared,
@@ -38,17 +38,17 @@ package final class HTTPTransport: Sendable {
         nextLook = Mutex(time.now + pause)
     }
 
-    // MARK: renewed certificates
+    // MARK: Certificate renewal
 
-    /// Uses these settings, and the files as they are now, from now on. Requests under way go on. When it throws, the earlier
-    /// settings stay.
+    /// Applies new TLS settings and rereads their files. Running requests continue. If it throws, the previous settings
+    /// stay in effect.
     package func use(_ tls: ClientTLSSettings) async throws(HTTPFailure) {
         if let newer = try await connections(tls, newerThan: choice.withLock { $0.next }) {
             choice.withLock { $0.consider(newer) }
         }
     }
 
-    /// Nil when neither settings nor files have changed.
+    /// Returns a new pool, or nil if neither the settings nor the files have changed.
     private func connections(
         _ tls: ClientTLSSettings, newerThan before: ClientConnections
     ) async throws(HTTPFailure) -> ClientConnections? {
@@ -58,8 +58,8 @@ package final class HTTPTransport: Sendable {
         }
     }
 
-    /// cert-manager and the kubelet replace files without notice, so they are checked from time to time. No request waits for
-    /// that.
+    /// Checks the certificate files periodically in the background, because cert-manager and the kubelet replace them
+    /// without notice.
     private func renewIfDue() {
         let before = choice.withLock { $0.next }
         if before.tls.files.isEmpty { return }
@@ -73,7 +73,7 @@ package final class HTTPTransport: Sendable {
         Task {
             do throws(HTTPFailure) {
                 let newer = try await connections(before.tls, newerThan: before)
-                // Settings that changed meanwhile stay.
+                // Do not overwrite settings that changed in the meantime.
                 choice.withLock { if let newer, $0.next === before { $0.consider(newer) } }
             } catch {
                 logger?.warning("renewed certificates can't be used yet, the old ones stay: \(error)")
@@ -81,7 +81,7 @@ package final class HTTPTransport: Sendable {
         }
     }
 
-    /// Sends a request, and waits for the whole answer.
+    /// Sends a request and waits for the complete response.
     package func send(
         _ request: HTTPRequest, by deadline: Moment, maximumBody: Int = 16 << 20
     ) async throws(HTTPFailure) -> HTTPAnswer {
@@ -93,8 +93,8 @@ package final class HTTPTransport: Sendable {
         }.get()
     }
 
-    /// Sends a request, and hands over the answer's body as it arrives, for as long as it takes. Ending the task or the
-    /// iteration closes the connection.
+    /// Sends a request and streams the response body without a time limit. Cancelling the task or ending the iteration
+    /// closes the connection.
     package func stream(_ request: HTTPRequest, headBy deadline: Moment) async throws(HTTPFailure) -> HTTPStream {
         try await trying { connections in
             do throws(HTTPFailure) {
@@ -104,13 +104,13 @@ package final class HTTPTransport: Sendable {
         }.get()
     }
 
-    /// Closes all connections; requests under way fail.
+    /// Closes all connections. Running requests fail.
     package func shutdown() async {
         let all = choice.withLock { [$0.proven, $0.candidate].compactMap(\.self) }
         for connections in all { connections.close() }
     }
 
-    /// Uses the newest certificates, and the earlier ones when those don't get through.
+    /// Uses the newest certificates, and falls back to the previous ones if the request fails.
     private func trying<Value: Sendable>(
         _ ask: (ClientConnections) async -> Result<Value, HTTPFailure>
     ) async -> Result<Value, HTTPFailure> {
@@ -126,7 +126,7 @@ package final class HTTPTransport: Sendable {
         return failure.wasNotSent ? await ask(older) : result
     }
 
-    /// Adds the reason why a certificate was refused.
+    /// Adds the reason why a certificate was rejected.
     private func explained(_ failure: HTTPFailure, _ request: HTTPRequest) async -> HTTPFailure {
         guard case .tls(let text) = failure, text.contains(TLSWords.certificateRefused),
             let reason = await ShownCertificate.complaint(request.url, addresses: addresses, at: time.wallTime)
@@ -135,18 +135,18 @@ package final class HTTPTransport: Sendable {
     }
 
     private func ioDeadline(_ deadline: Moment) -> NIODeadline {
-        // A day at most: the library's arithmetic traps on overflow.
+        // Limit the timeout to one day, because SwiftNIO's arithmetic traps on overflow.
         .now() + .nanoseconds(min(max(0, (deadline - time.now).inNanoseconds), 86_400_000_000_000))
     }
 }
 
-/// An answer whose body is still arriving.
+/// A response whose body is still arriving.
 package struct HTTPStream: Sendable {
     package let status: Int
     package let headers: [(name: String, value: String)]
     private let body: ArrivingBody?
     private let target: String
-    /// The connections stay open until the body has ended.
+    /// Keeps the pool open until the body has ended.
     private let connections: ClientConnections
 
     fileprivate init(_ answer: Exchange.Answer, _ target: String, _ connections: ClientConnections) {
@@ -159,8 +159,8 @@ package struct HTTPStream: Sendable {
     /// Closes the connection, which ends ``forEach(_:)``.
     package func close() { body?.close() }
 
-    /// Hands over the pieces of the body as the network delivers them, until the body ends, the task is cancelled or `take`
-    /// returns false. Call it once; the connection is closed when it returns before the end.
+    /// Passes body chunks to the closure as they arrive, until the body ends, the task is cancelled or the closure
+    /// returns false. Call it only once. The connection is closed if it returns before the end of the body.
     package func forEach(_ take: ([UInt8]) async -> Bool) async throws(HTTPFailure) {
         guard let body else { return }
         defer { body.close() }
@@ -175,7 +175,8 @@ package struct HTTPStream: Sendable {
 }
 
 extension HTTPRequest {
-    /// Scheme, address and path, for messages: a query may hold secrets, user and password certainly do.
+    /// The scheme, address and path, for use in messages. The query and user information are omitted because they can
+    /// contain secrets.
     var target: String {
         let plain = url.prefix { $0 != "?" }
         guard let at = plain.lastIndex(of: "@"), let scheme = plain.firstRange(of: "://"), at > scheme.upperBound else {

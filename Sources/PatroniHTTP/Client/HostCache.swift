@@ -11,7 +11,7 @@ package final class HostCache: Sendable {
     /// A lookup that is running or has just finished.
     struct Lookup: Sendable {
         let start: NIODeadline
-        /// Empty if the name could not be resolved.
+        /// The addresses, which are empty if the name could not be resolved.
         let result: EventLoopFuture<[String]>
         /// The result of the last successful lookup, or empty if there is no recent one.
         let previous: [String]

@@ -1,4 +1,4 @@
-// Connections for messages that follow their length, in both directions, as in ZooKeeper's protocol.
+// Connections that carry length-prefixed messages in both directions, as in ZooKeeper's protocol.
 
 import NIOCore
 import NIOSSL
@@ -8,7 +8,7 @@ import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-/// Opens such connections. Certificates that were renewed in their files are used from the next connection on.
+/// Opens message connections. Renewed certificate files are used from the next connection on.
 package final class MessageConnector: Sendable {
     private struct Certificates {
         var stamps: [FileStamp?]
@@ -18,13 +18,14 @@ package final class MessageConnector: Sendable {
     private let settings: ClientTLSSettings?
     private let known = Mutex<Certificates?>(nil)
 
-    /// Without `tls` everything is sent unencrypted. Fails when a certificate or key of `tls` can't be used.
+    /// If `tls` is nil, connections are unencrypted. Throws if a certificate or key is unusable.
     package init(tls: ClientTLSSettings?) throws(HTTPFailure) {
         settings = tls
         _ = try context()
     }
 
-    /// Hands every message to `take`, in order, and at the end the reason why no more will come.
+    /// Opens a connection. The closure receives every message in order, and finally the reason why the connection
+    /// ended.
     package func open(
         to endpoint: Endpoint, by deadline: Moment, time: any TimeSource,
         _ take: @escaping @Sendable (Result<[UInt8], HTTPFailure>) -> Void
@@ -48,7 +49,7 @@ package final class MessageConnector: Sendable {
         }
     }
 
-    /// Blocking.
+    /// Returns the TLS context, which is reloaded if the files have changed. This call blocks.
     private func context() throws(HTTPFailure) -> NIOSSLContext? {
         guard let settings else { return nil }
         let stamps = FileStamp.all(settings.files)
@@ -59,7 +60,7 @@ package final class MessageConnector: Sendable {
             known.withLock { $0 = Certificates(stamps: stamps, context: context) }
             return context
         } catch {
-            // The files are just being replaced: the earlier certificate stays in use.
+            // The files are probably being replaced, so keep using the previous certificate.
             if let last { return last.context }
             throw (error as? HTTPFailure) ?? .tls("certificate and key can't be used: \(error)")
         }
@@ -82,7 +83,7 @@ package struct MessageConnection: Sendable {
     package func close() { channel.close(promise: nil) }
 }
 
-/// Cuts what arrives into messages.
+/// Splits the incoming bytes into messages.
 private final class MessageReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

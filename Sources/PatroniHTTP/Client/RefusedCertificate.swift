@@ -1,4 +1,5 @@
-// Why TLS failed, in an operator's words. The library gives no reason for a refused certificate, so it is examined here.
+// Explains TLS failures to administrators. NIOSSL gives no reason for a rejected certificate, so the certificate is
+// inspected here.
 
 import NIOCore
 import NIOPosix
@@ -9,7 +10,7 @@ import PatroniPlatform
 import PatroniSupport
 
 enum TLSWords {
-    /// Part of the library's text, and its meaning.
+    /// Substrings of NIOSSL error messages, with their explanations.
     private static let known = [
         (certificateRefused, "its certificate is not accepted"),
         ("ALERT_CERTIFICATE_EXPIRED", "it refuses our certificate, which has expired"),
@@ -20,7 +21,7 @@ enum TLSWords {
     ]
     static let certificateRefused = "CERTIFICATE_VERIFY_FAILED"
 
-    /// The library's own code stays in the text, so that operators can search for it.
+    /// Returns an explanation that includes the original error code, so that administrators can search for it.
     static func explain(_ error: any Error) -> String {
         let text = "\(error)"
         guard let (word, meaning) = known.first(where: { text.contains($0.0) }) else { return "TLS failed: \(text)" }
@@ -28,9 +29,9 @@ enum TLSWords {
     }
 }
 
-/// The certificate that a server shows, whichever authority signed it.
+/// Retrieves the certificate that a server presents, regardless of its issuer.
 enum ShownCertificate {
-    /// Why it is refused; nil when the server doesn't show it again.
+    /// Returns why the certificate was rejected, or nil if it could not be retrieved.
     static func complaint(_ url: String, addresses: [String: String], at now: WallTime) async -> String? {
         guard let scheme = url.firstRange(of: "://"), url[..<scheme.lowerBound] == "https",
             let place = url[scheme.upperBound...].split(separator: "/").first?.split(separator: "@").last,
@@ -55,7 +56,7 @@ enum ShownCertificate {
                     context: context, serverHostname: IPAddress(name) == nil ? name : nil,
                     customVerificationCallback: { chain, verdict in
                         found.succeed(chain.first)
-                        // Only the certificate is wanted, so the handshake ends here.
+                        // Only the certificate is needed, so abort the handshake.
                         verdict.succeed(.failed)
                     })
                 try channel.pipeline.syncOperations.addHandler(tls)

@@ -1,9 +1,9 @@
-// Where a request goes: the server, and what its first line asks for.
+// Splits a URL into the server and the request target.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Requests to the same server can share a connection.
+/// The scheme, host and port of a server. Requests with the same origin can share a connection.
 struct Origin: Hashable, Sendable {
     let isSecure: Bool
     let host: String
@@ -12,13 +12,12 @@ struct Origin: Hashable, Sendable {
 
 struct RequestAddress: Sendable {
     let origin: Origin
-    /// As the `Host` header has it.
+    /// The value of the `Host` header.
     let authority: String
-    /// With its query.
+    /// The path, including the query.
     let path: String
 
-    /// Nil when the text is no address of `http` or `https`. User and password in it are left out; a fragment never leaves the
-    /// client.
+    /// Fails if the text is not a valid `http` or `https` URL. The user information and the fragment are dropped.
     init?(_ url: String) {
         guard let mark = url.firstRange(of: "://") else { return nil }
         let scheme = url[..<mark.lowerBound].lowercased()
@@ -36,7 +35,7 @@ struct RequestAddress: Sendable {
         path = Self.path(rest[place.endIndex...].prefix { $0 != "#" })
     }
 
-    /// A space or a line break in a path would end the request's first line.
+    /// Percent-encodes unprintable bytes, because a space or a newline would corrupt the request line.
     private static func path(_ text: Substring) -> String {
         let start = text.hasPrefix("/") ? "" : "/"
         if text.utf8.allSatisfy(isPrintable) { return start + text }

@@ -2,8 +2,8 @@
 
 import NIOCore
 
-/// Adds the carriage returns that the parser requires to the first head of a connection. If the first line has its own,
-/// everything passes unchanged.
+/// Adds the carriage returns that the parser requires to the first request head of a connection. If the first line
+/// already ends with CRLF, all data passes through unchanged.
 final class BareLineFeeds: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -11,7 +11,7 @@ final class BareLineFeeds: ChannelInboundHandler {
     private enum Phase {
         case firstLine
         case head
-        /// The head is over: a body passes unchanged.
+        /// The head is complete, and the remaining data passes through unchanged.
         case over
     }
 

@@ -1,19 +1,19 @@
-// The open connections: how many there may be, and how long each may stay in one state.
+// Tracks the open connections, and enforces the connection limit and the timeout of each state.
 
 import NIOCore
 import PatroniPlatform
 import PatroniSupport
 import Synchronization
 
-/// Tells a connection that it has stayed in one state for too long.
+/// The event that a connection receives when it has exceeded the timeout of its state.
 struct TimeIsUp: Sendable {}
 
-/// One table and one timer for all connections. With a timer for each, every request would cost more, the more connections
-/// there are.
+/// One table and one timer for all connections. With a timer per connection, the cost of each request would grow with
+/// the number of connections.
 final class ConnectionTable: Sendable {
     private struct Entry {
         let channel: any Channel
-        /// Since when no request of it has been answered, as a running number; nil while one is.
+        /// The sequence number at which the connection became idle, or nil while a request is being served.
         var silentSince: UInt64?
         var deadline: Moment
     }
@@ -32,8 +32,8 @@ final class ConnectionTable: Sendable {
         table.withLock { $0.entries.values.filter { $0.silentSince != nil }.map(\.channel) }
     }
 
-    /// Takes in a new connection. At the limit those that have been silent longest are closed, several at a time, as finding
-    /// them takes a while; false: all are being answered.
+    /// Admits a new connection. At the limit, the connections that have been idle longest are closed, several at a time
+    /// because finding them is expensive. Returns false if all connections are busy.
     func admit(_ channel: any Channel, limit: Int, until deadline: Moment) -> Bool {
         let (isAdmitted, leaving) = table.withLock { table -> (Bool, [any Channel]) in
             var leaving: [any Channel] = []
@@ -57,23 +57,24 @@ final class ConnectionTable: Sendable {
         table.withLock { _ = $0.entries.removeValue(forKey: ObjectIdentifier(channel)) }
     }
 
-    /// The connection enters another state, and may stay in it until `deadline`.
+    /// Records that the connection entered another state, in which it can stay until `deadline`.
     func move(_ channel: any Channel, isSilent: Bool, until deadline: Moment) {
         table.withLock { table in
             guard let place = table.entries.index(forKey: ObjectIdentifier(channel)) else { return }
             table.clock += 1
-            // A silent connection keeps its place in the order until a whole request has come: single bytes are no request.
+            // An idle connection keeps its position in the eviction order until a complete request has arrived. Partial
+            // data does not count.
             let since = isSilent ? table.entries.values[place].silentSince ?? table.clock : nil
             table.entries.values[place].silentSince = since
             table.entries.values[place].deadline = deadline
         }
     }
 
-    // MARK: the clock
+    // MARK: Timeouts
 
     private static let interval: Duration = .milliseconds(200)
 
-    /// Checks all connections a few times a second, as long as there are any.
+    /// Starts checking all connections for timeouts several times per second, for as long as there are any.
     func watch(on loop: any EventLoop, _ time: any TimeSource) {
         let isFirst = table.withLock { table in
             defer { table.isWatched = true }

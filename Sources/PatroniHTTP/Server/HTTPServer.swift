@@ -1,4 +1,5 @@
-// The HTTP server: listens, changes its address and certificates while running, stops without cutting answers off.
+// The HTTP server. It can change its address and certificates while running, and it stops without interrupting
+// responses.
 
 import Glibc
 import Logging
@@ -11,15 +12,15 @@ import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// HTTP/1.1 with kept connections (Patroni's own server speaks HTTP/1.0; clients see the difference only in speed).
-/// Calls are to be made one after another.
+/// An HTTP/1.1 server with persistent connections. Patroni's server uses HTTP/1.0, but clients notice only a difference
+/// in speed. Calls must not overlap.
 package actor HTTPServer {
     private let state: ServerState
     private let log: Logger
     private let time: any TimeSource
     private var listener: (any Channel)?
     private var options: ServerOptions?
-    /// Checks the certificates' files from time to time.
+    /// The task that periodically checks the certificate files.
     private var renewal: Task<Void, Never>?
     private let renewalPause: Duration
 
@@ -35,12 +36,12 @@ package actor HTTPServer {
 
     deinit { renewal?.cancel() }
 
-    /// The port on which the server listens; nil when it doesn't.
+    /// The listening port, or nil if the server is not listening.
     package var port: Int? { listener?.localAddress?.port }
 
-    /// Starts listening, or changes a running server. New certificates (also when only the files changed) and headers count
-    /// for new connections; a new address is bound before the old one is released. When it throws, the server goes on as
-    /// before.
+    /// Starts listening, or reconfigures a running server. New headers and certificates, including changed file
+    /// contents, apply to new connections. A new address is bound before the old one is released. If it throws, the
+    /// server continues unchanged.
     package func apply(_ new: ServerOptions) async throws(ServerFailure) {
         let tls: ServerTLS?
         let stamps = await Self.stamps(new)
@@ -73,11 +74,13 @@ package actor HTTPServer {
         }
     }
 
-    /// cert-manager and the kubelet replace files without notice. Returns the files' present state.
+    /// Reloads the certificates if their files have changed, because cert-manager and the kubelet replace them without
+    /// notice. Returns the current state of the files.
     private func renew(ifNot seen: [FileStamp?]) async -> [FileStamp?] {
         guard let before = options else { return seen }
         let now = await Self.stamps(before)
-        // The settings may have changed meanwhile. From here on nothing is awaited, so they can't change again.
+        // The settings might have changed during the await. There is no further suspension point, so they cannot change
+        // again.
         guard now != seen, !Task.isCancelled, let tls = options?.tls, var settings = state.settings else { return now }
         do throws(ServerFailure) {
             settings.tls = try ServerTLS(tls)
@@ -93,7 +96,7 @@ package actor HTTPServer {
         return await offPool { FileStamp.all(files.compactMap(\.self)) }
     }
 
-    /// Stops listening at once; answers under way have until `deadline`.
+    /// Stops listening immediately. Responses in progress have until `deadline` to finish.
     package func stop(by deadline: Moment) async {
         renewal?.cancel()
         state.setStopping(true)
@@ -103,7 +106,8 @@ package actor HTTPServer {
         while state.connections.count > 0, time.now < deadline {
             await time.sleep(until: min(deadline, time.now + .milliseconds(10)))
         }
-        // Not awaited: a TLS client that doesn't answer the closing would prolong a pod's end by five seconds.
+        // Do not wait for the close. A TLS client that does not acknowledge it would delay the termination of a pod by
+        // five seconds.
         for channel in state.connections.channels { channel.close(promise: nil) }
     }
 
@@ -113,7 +117,7 @@ package actor HTTPServer {
             listener = try await bind(new)
             try? await old?.close()
         } catch {
-            // The old and the new address may overlap (127.0.0.1:8008 and *:8008): release the old one first.
+            // The old and the new address might overlap (127.0.0.1:8008 and *:8008), so release the old one first.
             guard let old, let before = options, port == new.listen.port else { throw error }
             try? await old.close()
             listener = nil
@@ -155,10 +159,12 @@ package actor HTTPServer {
 
     private func bootstrap(_ options: ServerOptions) -> ServerBootstrap {
         let state = state
-        // The kernel cuts a backlog down to net.core.somaxconn, and connections inherit the listening socket's options.
+        // The kernel caps the backlog at net.core.somaxconn, and connections inherit the options of the listening
+        // socket.
         return ServerBootstrap(group: PatroniEventLoop.shared)
             .serverChannelOption(.backlog, value: Int32(clamping: options.backlog ?? 65535))
-            // One more look for a connection that isn't there costs more than the next event.
+            // Accept one connection per event, because an extra accept that finds nothing costs more than the next
+            // event.
             .serverChannelOption(.maxMessagesPerRead, value: 1)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelOption(.socketOption(.so_keepalive), value: 1)
@@ -170,7 +176,8 @@ package actor HTTPServer {
             }
     }
 
-    /// How many files the process keeps for everything but clients: logs, the store, PostgreSQL, programs.
+    /// The number of file descriptors reserved for purposes other than clients: logs, the DCS, PostgreSQL and child
+    /// processes.
     private static let ownFiles = 256
 
     private static func prepare(_ channel: any Channel, _ state: ServerState) throws {
@@ -193,7 +200,7 @@ package actor HTTPServer {
         try pipeline.addHandler(
             ByteToMessageHandler(HTTPRequestDecoder(leftOverBytesStrategy: .dropBytes, limitConfiguration: limits)))
         var client = channel.remoteAddress?.ipAddress ?? "unknown"
-        // An IPv4 client of a server that listens on `::`.
+        // Unwrap the address of an IPv4 client of a server that listens on `::`.
         if client.hasPrefix("::ffff:"), client.utf8.contains(UInt8(ascii: ".")) { client.removeFirst(7) }
         try pipeline.addHandler(ServerConnection(server: state, settings: settings, clientAddress: client))
     }

@@ -7,7 +7,7 @@ package struct IPAddress: Sendable, Hashable, CustomStringConvertible {
     /// Four or sixteen bytes.
     package let bytes: [UInt8]
 
-    /// Nil when the text is no address; a zone (`%eth0`) is ignored.
+    /// Fails if the text is not an IP address. A zone (`%eth0`) is ignored.
     package init?(_ text: String) {
         let text = String(text.prefix { $0 != "%" })
         var v4 = [UInt8](repeating: 0, count: 4)
@@ -33,13 +33,13 @@ package struct IPNetwork: Sendable, Hashable {
     package let address: IPAddress
     package let prefix: Int
 
-    /// One address alone.
+    /// Creates a network that contains a single address.
     package init(_ address: IPAddress) {
         self.address = address
         prefix = address.bytes.count * 8
     }
 
-    /// `address/bits` or `address/mask`; nil when it is neither.
+    /// Parses an address, `address/bits` or `address/mask`.
     package init?(_ text: String) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard let address = parts.first.flatMap({ IPAddress(String($0)) }) else { return nil }

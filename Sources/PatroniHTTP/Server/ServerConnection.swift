@@ -1,4 +1,4 @@
-// One client's connection: takes requests one after another, bounded in size and time, and writes the answers.
+// Serves one client connection. Requests are handled sequentially, with size and time limits.
 
 import Glibc
 import Logging
@@ -8,8 +8,8 @@ import NIOSSL
 import PatroniPlatform
 import PatroniSupport
 
-/// Lives on the event loop, like every channel handler. Requests that arrive before the last one is answered wait in
-/// `pending`; while an answer is being made nothing more is read, so the wait is bounded by one read buffer.
+/// Runs on the event loop, like every channel handler. Pipelined requests wait in `pending`. Reading is paused while a
+/// response is being produced, so the queue is bounded by one read buffer.
 final class ServerConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = Never
@@ -23,13 +23,13 @@ final class ServerConnection: ChannelDuplexHandler {
     }
 
     private enum Phase {
-        /// No head of a request has arrived yet.
+        /// No request head has arrived yet.
         case waiting
         case reading(Incoming)
         case answering(Incoming)
-        /// A stream goes out; what arrives is thrown away.
+        /// A streaming response is being sent, and input is discarded.
         case streaming(Task<Void, Never>)
-        /// The last answer is written; what still arrives is thrown away.
+        /// The last response has been written, and further input is discarded.
         case leaving
     }
 
@@ -55,7 +55,7 @@ final class ServerConnection: ChannelDuplexHandler {
         self.clientAddress = clientAddress
     }
 
-    // MARK: events of the channel
+    // MARK: Channel events
 
     func channelInactive(context: ChannelHandlerContext) {
         if case .streaming(let task) = phase { task.cancel() }
@@ -79,7 +79,7 @@ final class ServerConnection: ChannelDuplexHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is TimeIsUp {
-            // Only a client that was sending a body is told why; others have asked nothing.
+            // Only a client that was sending a body receives an error response. The others have no request in progress.
             if case .reading = phase { refuse(408, context) } else { context.close(promise: nil) }
             return
         }
@@ -107,9 +107,9 @@ final class ServerConnection: ChannelDuplexHandler {
 
     private static func status(of error: HTTPParserError) -> Int { error == .headerOverflow ? 431 : 400 }
 
-    // MARK: requests
+    // MARK: Requests
 
-    /// Handles what has arrived. A loop, not recursion: a client may send thousands of requests at once.
+    /// Processes the pending input. It loops instead of recursing, because a client can pipeline thousands of requests.
     private func pump(_ context: ChannelHandlerContext) {
         if isPumping { return }
         isPumping = true
@@ -173,14 +173,14 @@ final class ServerConnection: ChannelDuplexHandler {
         }
     }
 
-    // MARK: answers
+    // MARK: Responses
 
     private func finish(_ response: ServerResponse, _ incoming: Incoming, _ context: ChannelHandlerContext) {
         let head = incoming.head
         var response = response
-        // An answer to HEAD has no body; we give it no headers either (API-015).
+        // A response to HEAD has neither a body nor headers (API-015).
         if head.method == .HEAD { response.shape = .bareStatus }
-        // Only with HTTP 1.1 can a client tell a bare status from the beginning of a longer answer.
+        // Only an HTTP/1.1 client can distinguish a bare status from the start of a longer response.
         let canKeep = response.shape == .full || response.shape == .bareStatus && Self.isHTTP11(head)
         let keeps =
             head.isKeepAlive && canKeep && response.stream == nil && !hasClientLeft && !server.isStopping
@@ -206,14 +206,14 @@ final class ServerConnection: ChannelDuplexHandler {
             """)
     }
 
-    /// The end of the answer and the end of the connection leave in one packet, as each packet costs processor time.
-    /// Not with TLS: its closing waits for the client, which would wait for the answer.
+    /// Corks the socket, so that the end of the response and the close are sent in one packet, which saves CPU time.
+    /// This is not done with TLS, whose shutdown waits for a client that would still be waiting for the response.
     private func holdUntilClosed(_ context: ChannelHandlerContext) {
         try? context.channel.syncOptions?.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_CORK)), value: 1)
     }
 
-    /// Sends the stream piece by piece until it or the connection ends. The connection counts as silent: it is closed first
-    /// when there are too many, or when the server stops.
+    /// Sends the stream chunk by chunk until it or the connection ends. The connection counts as idle, so it is among
+    /// the first to be closed at the connection limit or when the server stops.
     private func send(
         _ stream: AsyncStream<[UInt8]>, after head: [UInt8], waitsForClient: Bool, _ context: ChannelHandlerContext
     ) {
@@ -227,7 +227,7 @@ final class ServerConnection: ChannelDuplexHandler {
                         guard (try? await channel.writeAndFlush(ByteBuffer(bytes: piece)).get()) != nil else { break }
                         continue
                     }
-                    // If the client doesn't read, the server would have to keep the data.
+                    // Stop if the client is not reading, because the server would have to buffer the data.
                     guard channel.isWritable else { break }
                     channel.writeAndFlush(ByteBuffer(bytes: piece), promise: nil)
                 }
@@ -261,7 +261,7 @@ final class ServerConnection: ChannelDuplexHandler {
         context.read()
     }
 
-    /// Answers a malformed, too large or too slow request with an error page, and ends the connection.
+    /// Responds to a malformed, oversized or timed-out request with an error page, and closes the connection.
     private func refuse(_ status: Int, _ context: ChannelHandlerContext) {
         if case .leaving = phase { return }
         phase = .leaving
@@ -278,8 +278,8 @@ final class ServerConnection: ChannelDuplexHandler {
         if pending.isEmpty, !isReadHeld { context.close(promise: nil) } else { linger(context) }
     }
 
-    /// Closing with unread input would make the kernel reset the connection, and the client might never see the answer. So
-    /// only our side is closed, and input is discarded for a moment longer.
+    /// Closes only the output and discards input for a short time. A full close with unread input would make the kernel
+    /// reset the connection, and the client might never see the response.
     private func linger(_ context: ChannelHandlerContext) {
         guard context.channel.isActive else { return }
         phase = .leaving
@@ -294,7 +294,8 @@ final class ServerConnection: ChannelDuplexHandler {
         context.writeAndFlush(Self.wrapOutboundOut(context.channel.allocator.buffer(bytes: bytes)), promise: promise)
     }
 
-    /// The request handler has deadlines of its own; a restart of PostgreSQL may take hours.
+    /// The timeout for states that have none. The request handler has its own deadlines, and a PostgreSQL restart can
+    /// take hours.
     private static let noHurry: Duration = .seconds(86_400 * 365)
 
     private func move(_ context: ChannelHandlerContext, isSilent: Bool, _ patience: Duration) {

@@ -1,22 +1,23 @@
-// The server's options: where to listen, limits for clients, and the handler that answers.
+// The options of the HTTP server, its limits for clients, and the request handler protocol.
 
 import PatroniClusterModel
 import PatroniConfiguration
 
-/// Answers requests. Both functions are called for every method and path.
+/// Handles requests. Both methods can be called for any HTTP method and path.
 package protocol RequestHandler: Sendable {
-    /// Called on the event loop: must return at once, from memory. Nil: ask ``respond(_:)``.
+    /// Returns a response from memory, or nil to have ``respond(_:)`` called. It runs on the event loop and must not
+    /// block.
     func answer(_ request: ServerRequest) -> ServerResponse?
-    /// May take its time. It goes on when the client has left.
+    /// Produces a response asynchronously. It keeps running if the client disconnects.
     func respond(_ request: ServerRequest) async -> ServerResponse
 }
 
-/// Where the server listens and how it presents itself.
+/// The listen address, TLS settings and response headers of the server.
 package struct ServerOptions: Sendable {
-    /// Host empty or `*`: all addresses; port 0: any free one.
+    /// An empty host or `*` selects all addresses, and port 0 selects any free port.
     package var listen: Endpoint
     package var tls: ServerTLSSettings?
-    /// Nil: the system's maximum (API-003).
+    /// The listen backlog, or nil for the system maximum (API-003).
     package var backlog: Int?
     /// Value of the `Server` header (API-008).
     package var serverToken = "PatroniHTTP"
@@ -31,26 +32,26 @@ package struct ServerOptions: Sendable {
 
 /// Limits for clients.
 package struct ServerLimits: Sendable {
-    /// Larger bodies are answered with 413. Default 1 MiB.
+    /// The maximum body size, 1 MiB by default. Larger bodies are rejected with 413.
     package var body = 1 << 20
-    /// Request line and headers together. Default 32 KiB.
+    /// The maximum combined size of the request line and headers, 32 KiB by default.
     package var head = 32 << 10
-    /// Time for the TLS handshake and the first head.
+    /// The timeout for the TLS handshake and the first request head.
     package var headTimeout: Duration = .seconds(10)
-    /// Time for the whole body; then 408.
+    /// The timeout for the whole body, after which the server responds with 408.
     package var bodyTimeout: Duration = .seconds(10)
-    /// How long a kept connection may stay silent between requests.
+    /// How long a persistent connection can be idle between requests.
     package var idleTimeout: Duration = .seconds(60)
-    /// Time for the client to take the answer.
+    /// The timeout for the client to receive the response.
     package var writeTimeout: Duration = .seconds(10)
-    /// With more connections those that have been silent longest are closed, or the new one when all are being
-    /// answered. Fewer if the system grants fewer open files.
+    /// The maximum number of connections, which is reduced if the limit on open files is lower. Beyond it, the
+    /// connections that have been idle longest are closed, or the new one if all are busy.
     package var connections = 16_384
 
     package init() {}
 }
 
-/// Why the server does not listen. The text tells the operator what to do.
+/// The reason why the server cannot listen. The message includes advice for the administrator.
 package enum ServerFailure: Error, Sendable, Hashable, CustomStringConvertible {
     case cannotListen(String)
     case tls(String)

@@ -1,21 +1,21 @@
-// One request as the server hands it on: complete, bounded, without a type of the network library.
+// A request as passed to the handler: complete, limited in size, and independent of SwiftNIO types.
 
 /// A request with its whole body.
 package struct ServerRequest: Sendable {
-    /// Upper case, `GET`.
+    /// The method in uppercase, such as `GET`.
     package var method: String
-    /// As sent, without the query; never decoded (API-192 matches on it).
+    /// The path as sent, without the query. It is never decoded, because API-192 matches on the raw path.
     package var path: String
-    /// In order, decoded; blank values are left out, as Patroni does (API-014).
+    /// The decoded query parameters in order. Parameters with empty values are omitted, as in Patroni (API-014).
     package var query: [(name: String, value: String)]
-    /// Names that stand in the query without a value: `?text`.
+    /// The query parameters that have no value, such as `?text`.
     package var queryFlags: Set<String>
     package var headers: [(name: String, value: String)]
     package var body: [UInt8]
     /// The client's IP address in text form.
     package var clientAddress: String
     package var isTLS: Bool
-    /// The client has shown a certificate that one of our authorities signed.
+    /// Whether the client presented a certificate that is signed by a configured CA.
     package var hasClientCertificate: Bool
 
     package init(
@@ -34,7 +34,7 @@ package struct ServerRequest: Sendable {
         self.hasClientCertificate = hasClientCertificate
     }
 
-    /// The first header of this name, whatever its case.
+    /// Returns the first header with this name, compared case-insensitively.
     package func header(_ name: String) -> String? {
         headers.first { $0.name.utf8.elementsEqual(name.utf8) { $0 | 0x20 == $1 | 0x20 } }?.value
     }
@@ -47,11 +47,11 @@ package struct ServerRequest: Sendable {
     private static func split(target: String) -> Parts {
         var rest = Substring(target)
         if let fragment = rest.utf8.firstIndex(of: UInt8(ascii: "#")) { rest = rest[..<fragment] }
-        // Absolute form, as proxies send it.
+        // Accept the absolute form that proxies send.
         if !rest.hasPrefix("/"), let scheme = rest.firstRange(of: "://") {
             rest = rest[scheme.upperBound...].drop { $0 != "/" }
         }
-        // `//` at the beginning is one slash, as for Patroni.
+        // Leading slashes collapse into one, as in Patroni.
         if rest.hasPrefix("//") { rest = "/" + rest.drop { $0 == "/" } }
         guard let mark = rest.utf8.firstIndex(of: UInt8(ascii: "?")) else { return (String(rest), [], []) }
         let words = rest[rest.index(after: mark)...].split(separator: "&")

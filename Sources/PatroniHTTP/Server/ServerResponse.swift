@@ -1,17 +1,17 @@
-// What the server answers, and exactly which bytes that is.
+// The responses of the HTTP server and their serialization.
 
 import PatroniSupport
 import Synchronization
 
-/// An answer in one of the three shapes that Patroni's clients know.
+/// A response in one of the three formats that Patroni's clients expect.
 package struct ServerResponse: Sendable {
     package enum Shape: Sendable {
         /// Headers and a body.
         case full
-        /// A status line and nothing else, then the end of the connection (API-193). A client that keeps its connection
-        /// is told that nothing follows.
+        /// Only a status line, after which the connection is closed (API-193). On a persistent connection, a zero
+        /// content length is sent instead of closing.
         case bareStatus
-        /// A small HTML page about an error of the protocol; no extra headers (API-007, API-211).
+        /// A small HTML page for a protocol error, without the extra headers (API-007, API-211).
         case errorPage
     }
 
@@ -22,9 +22,9 @@ package struct ServerResponse: Sendable {
     package var contentType: String
     package var headers: [(name: String, value: String)]
     package var body: [UInt8]
-    /// Sent after the body, until it or the connection ends.
+    /// Data that is sent after the body, until the stream or the connection ends.
     package var stream: AsyncStream<[UInt8]>?
-    /// A client that reads slowly pauses the stream. Otherwise its connection is closed.
+    /// If true, a client that reads slowly pauses the stream. Otherwise its connection is closed.
     package var waitsForClient = false
 
     package init(
@@ -38,7 +38,7 @@ package struct ServerResponse: Sendable {
         self.body = body
     }
 
-    /// Plain text with the content type that Patroni gives it.
+    /// A plain-text response with the content type that Patroni uses.
     package static func text(_ status: Int, _ text: String, headers: [(name: String, value: String)] = []) -> Self {
         Self(status: status, headers: headers, body: Array(text.utf8))
     }
@@ -48,14 +48,14 @@ package struct ServerResponse: Sendable {
         .page(status, "application/json", Array(value.text(.spaced).utf8))
     }
 
-    /// A body that is encoded already.
+    /// A response whose body is already encoded.
     package static func page(_ status: Int, _ contentType: String, _ body: [UInt8]) -> Self {
         Self(status: status, contentType: contentType, body: body)
     }
 
     package static func bareStatus(_ status: Int) -> Self { Self(status: status, shape: .bareStatus) }
 
-    /// An HTML page for an error of the protocol. `message` replaces the reason phrase on the page.
+    /// An HTML page for a protocol error. `message` replaces the reason phrase.
     package static func errorPage(_ status: Int, message: String? = nil) -> Self {
         let reason = ReasonPhrase.of(status)
         let page = """
@@ -82,7 +82,7 @@ package struct ServerResponse: Sendable {
     }
 }
 
-/// Reason phrases of the statuses that we send.
+/// The reason phrases of the statuses that the server sends.
 enum ReasonPhrase {
     static func of(_ status: Int) -> String {
         switch status {
@@ -115,7 +115,7 @@ enum ReasonPhrase {
         case 411: "Client must specify Content-Length"
         case 413: "Entity is too large"
         case 431: "The server is unwilling to process the request because its header fields are too large"
-        // Clients look for this sentence (API-013).
+        // Clients match this sentence (API-013).
         case 501: "Server does not support this operation"
         case 502: "Invalid responses from another server/proxy"
         case 503: "The server cannot process the request due to a high load"
@@ -124,7 +124,7 @@ enum ReasonPhrase {
     }
 }
 
-/// Turns an answer into bytes. What is the same in every answer is written once: health checks are many.
+/// Serializes responses. Constant headers are encoded only once, because health checks are frequent.
 struct ResponseWriter: Sendable {
     /// The `Server` header (API-008).
     private let server: [UInt8]
@@ -152,7 +152,7 @@ struct ResponseWriter: Sendable {
         out += Self.line("Content-Type", response.contentType)
         for (name, value) in response.headers { out += Self.line(name, value) }
         if response.shape == .full { out += extraHeaders }
-        // A stream has no length: it ends with its connection.
+        // A stream has no content length. It ends when the connection closes.
         if response.stream == nil { out += "Content-Length: \(response.body.count)\r\n".utf8 }
         out += "\r\n".utf8
         out += response.body
@@ -163,13 +163,13 @@ struct ResponseWriter: Sendable {
         Array((oneLine("\(name): \(value)") + "\r\n").utf8)
     }
 
-    /// A line break in a configured name or value must not become a header of its own.
+    /// Replaces control characters, so that a newline in a configured name or value cannot inject a header.
     private static func oneLine(_ value: String) -> String {
         String(decoding: value.utf8.map { $0 < 0x20 ? 0x20 : $0 }, as: UTF8.self)
     }
 }
 
-/// The `Date` header, written once a second.
+/// Caches the `Date` header for one second.
 final class DateLine: Sendable {
     private let last = Mutex<(second: Int64, line: [UInt8])>((.min, []))
 
@@ -187,7 +187,7 @@ final class DateLine: Sendable {
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ]
 
-    /// `Sat, 21 Nov 2026 04:56:33 GMT`.
+    /// Formats a time such as `Sat, 21 Nov 2026 04:56:33 GMT`.
     static func httpDate(_ time: WallTime) -> String {
         let parts = time.parts()
         let days = Int(time.secondsSince1970 / 86400) % 7

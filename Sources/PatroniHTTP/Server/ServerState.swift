@@ -1,4 +1,4 @@
-// What all connections of a server share: settings that may be swapped, and the list of connections.
+// The state shared by all connections of a server: the replaceable settings and the connection table.
 
 import Logging
 import NIOCore
@@ -6,7 +6,7 @@ import PatroniPlatform
 import Synchronization
 
 final class ServerState: Sendable {
-    /// The settings that a connection takes over when it begins.
+    /// The settings that a connection captures when it is accepted.
     struct Settings: Sendable {
         var writer: ResponseWriter
         var tls: ServerTLS?

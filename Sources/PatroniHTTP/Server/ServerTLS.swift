@@ -1,13 +1,13 @@
-// The server's TLS: its certificate and key, and the authorities that clients' certificates are checked against.
+// The server's TLS context: its certificate and key, and the CAs that verify client certificates.
 
 import NIOSSL
 import PatroniConfiguration
 
-/// A ready context. Connections keep the one they began with, so that a reload disturbs none of them (API-033).
+/// A TLS context. Each connection keeps the one it started with, so a reload does not disturb it (API-033).
 struct ServerTLS: Sendable {
     let context: NIOSSLContext
 
-    /// Reads the files at once, so that a mistake shows now and not at the first client.
+    /// Reads the files immediately, so that an error appears before the first client connects.
     init(_ settings: ServerTLSSettings) throws(ServerFailure) {
         let identity = settings.identity
         var configuration: TLSConfiguration
@@ -16,8 +16,8 @@ struct ServerTLS: Sendable {
             let key = try TLSFiles.key(identity, "restapi.keyfile, restapi.keyfile_password:")
             configuration = .makeServerConfiguration(
                 certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key))
-            // Without a configured CA no client certificate is trusted: the system's authorities sign servers, not our
-            // clients.
+            // Without a configured CA, no client certificate is trusted. The system CAs are meant for servers, not for
+            // clients of this API.
             configuration.trustRoots = .certificates(
                 try settings.clientAuthorities.map { file throws(TLSFileError) in
                     try TLSFiles.certificates(file, "restapi.cafile:")

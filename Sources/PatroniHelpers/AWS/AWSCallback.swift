@@ -9,7 +9,8 @@ import PatroniPostgres
 enum AWSCallback {
     private static let actions: Set = ["on_start", "on_stop", "on_role_change"]
 
-    /// A failed tagging is logged and is no error: status 0. Unknown actions are one (TOOL-079).
+    /// Returns the exit status. A failure to write tags is logged and still returns 0, whereas an unknown action is an
+    /// error (TOOL-079).
     static func status(of arguments: [String]) async -> Int32 {
         guard arguments.count == 3, actions.contains(arguments[0]) else {
             Output.complain("Usage: patroni_aws \(actions.sorted().joined(separator: "|")) ROLE CLUSTER")

@@ -1,4 +1,4 @@
-// Writes tags with Amazon's own command line, which supports all ways to log in.
+// Writes EC2 tags with the AWS CLI, which supports all authentication methods.
 
 import Logging
 import PatroniPlatform
@@ -9,7 +9,7 @@ struct AWSTags: Sendable {
     let role: String
     let cluster: String
     let logger: Logger
-    /// Looked up in PATH.
+    /// The executable, which is looked up in PATH.
     var program = "aws"
 
     func write() async {
@@ -47,7 +47,8 @@ struct AWSTags: Sendable {
         }
     }
 
-    /// Amazon throttles frequent requests: they are tried again for five minutes, with growing pauses (TOOL-013).
+    /// Runs an EC2 command. AWS throttles frequent requests, so failures are retried for five minutes with growing
+    /// delays (TOOL-013).
     private func ec2(_ arguments: [String]) async throws(Failure) -> String {
         let time = SystemTime()
         let end = time.now + .seconds(300)
@@ -58,7 +59,7 @@ struct AWSTags: Sendable {
                 result = try await ProgramRun([program, "ec2", "--region", instance.region] + arguments).result(by: end)
             } catch { throw .program(error) }
             if result.isSuccess { return result.output }
-            // Wrong arguments or missing credentials: another try would fail the same way.
+            // These statuses indicate invalid arguments or missing credentials, so a retry would fail in the same way.
             let isFinal = [.exited(252), .exited(253)].contains(result.ending) || time.now + pause >= end
             if isFinal { throw .refused(result.complaint) }
             logger.info("trying again in \(pause): \(result.complaint)")

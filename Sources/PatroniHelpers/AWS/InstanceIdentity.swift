@@ -1,4 +1,4 @@
-// The EC2 instance this machine is, from Amazon's metadata service.
+// Identifies this EC2 instance through the instance metadata service.
 
 import PatroniConfiguration
 import PatroniHTTP
@@ -16,7 +16,8 @@ struct InstanceIdentity: Equatable {
         }
     }
 
-    /// The address is the same in all of Amazon's regions; the variable is the one that Amazon's own programs read.
+    /// Queries the metadata service. Its default address is the same in all AWS regions, and the environment variable
+    /// is the one that the AWS tools read.
     static func ask(
         _ address: String = ProcessEnvironment.read()["AWS_EC2_METADATA_SERVICE_ENDPOINT"] ?? "http://169.254.169.254"
     ) async throws(Unknown) -> Self {
@@ -25,7 +26,7 @@ struct InstanceIdentity: Equatable {
         let patience = Duration.seconds(2.1)
         do throws(HTTPFailure) {
             let http = try HTTPTransport()
-            // Instances with the older metadata service answer without a token.
+            // Instances with the older metadata service respond without a token.
             let token = try? await http.send(
                 HTTPRequest(
                     .put, base + "/latest/api/token", headers: [("X-aws-ec2-metadata-token-ttl-seconds", "60")],

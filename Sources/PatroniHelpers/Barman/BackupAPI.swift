@@ -1,4 +1,4 @@
-// The client of pg-backup-api: it starts an operation, gets its identifier, and asks for its progress.
+// The client for pg-backup-api. It starts an operation and polls its status by ID.
 
 import Logging
 import PatroniHTTP
@@ -12,13 +12,13 @@ struct BackupAPI: Sendable {
 
     let address: String
     let http: HTTPTransport
-    /// How often a request is sent, and the pause between two attempts (TOOL-036).
+    /// The maximum number of attempts per request. `retryDelay` is the wait between two attempts (TOOL-036).
     let attempts: Int
     let pause: Duration
     let logger: Logger
     private let time = SystemTime()
 
-    /// The API is ready when its status is the text "OK".
+    /// The API is ready if its status is the string "OK".
     func readiness() async -> Readiness {
         do throws(HTTPFailure) {
             let answer = try await http.send(HTTPRequest(.get, url("status")), by: time.now + .seconds(30))
@@ -26,7 +26,7 @@ struct BackupAPI: Sendable {
         } catch { return .unreachable("\(error)") }
     }
 
-    /// Starts an operation and waits for its end.
+    /// Starts an operation and waits for it to finish.
     func perform(_ operation: JSONObject, on server: String, lookingEvery pause: Duration) async -> Outcome {
         do throws(NoUsefulAnswer) {
             let identifier = try await begin(operation, on: server)
@@ -66,8 +66,8 @@ struct BackupAPI: Sendable {
         case inProgress = "IN_PROGRESS"
     }
 
-    /// Asks until the answer has what `read` looks for. A request that may have started an operation is not sent again:
-    /// two recoveries into one directory would corrupt it.
+    /// Repeats the request until `read` extracts a value from the response. A request that might have started an
+    /// operation is not repeated, because two restores into one directory would corrupt it.
     private func answer<Value>(
         to request: HTTPRequest, _ read: (JSON) -> Value?
     ) async throws(NoUsefulAnswer) -> Value {
@@ -96,5 +96,5 @@ struct BackupAPI: Sendable {
     }
 }
 
-/// No answer was usable in all the allowed attempts.
+/// None of the allowed attempts returned a usable response.
 private struct NoUsefulAnswer: Error, CustomStringConvertible { let description: String }

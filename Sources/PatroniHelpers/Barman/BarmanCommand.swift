@@ -1,4 +1,5 @@
-// `patroni_barman`: asks Barman, through pg-backup-api on its machine, to restore a backup here or to change its configuration.
+// `patroni_barman`: uses pg-backup-api on the Barman host to restore a backup to this host or to change Barman's
+// configuration.
 
 import ArgumentParser
 import Glibc
@@ -8,7 +9,7 @@ import PatroniHTTP
 import PatroniPlatform
 import SystemPackage
 
-/// The options in front of the command (TOOL-031).
+/// The options that precede the subcommand (TOOL-031).
 struct BarmanCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni_barman",
@@ -39,8 +40,8 @@ struct BarmanCommand: ParsableCommand {
         }
     }
 
-    /// Opens the log file, checks that the API is ready, and runs `body` with it. The statuses are Patroni's (TOOL-034,
-    /// TOOL-035).
+    /// Opens the log file, checks that the API is ready, and runs `body`. The exit statuses are the same as Patroni's
+    /// (TOOL-034, TOOL-035).
     func withAPI(_ body: (BackupAPI) async -> Int32) async -> Int32 {
         let logger = Logger(label: "patroni_barman")
         do throws(FileError) { try redirectMessages() } catch {
@@ -73,7 +74,7 @@ struct BarmanCommand: ParsableCommand {
         return status
     }
 
-    /// Sends standard error to the log file, so that it also has a crash's last message.
+    /// Redirects standard error to the log file, so that the file also captures crash messages.
     private func redirectMessages() throws(FileError) {
         guard let logFile else { return }
         let file = open(logFile, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)

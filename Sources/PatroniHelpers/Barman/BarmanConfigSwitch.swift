@@ -1,10 +1,10 @@
-// `patroni_barman config-switch`: a callback that makes Barman follow the primary, or stay with a replica.
+// `patroni_barman config-switch`: a callback that points Barman at the primary or at a replica after a role change.
 
 import ArgumentParser
 import Logging
 import PatroniSupport
 
-/// The options and statuses are Patroni's (TOOL-040 to TOOL-043).
+/// The options and exit statuses are the same as Patroni's (TOOL-040 to TOOL-043).
 struct BarmanConfigSwitch: HelperCommand {
     static let configuration = CommandConfiguration(
         commandName: "config-switch", abstract: "Applies one of Barman's configuration models; for on_role_change.",
@@ -47,7 +47,7 @@ struct BarmanConfigSwitch: HelperCommand {
     @Flag(name: .customLong("reset"), help: "Apply none: the server's own configuration counts again")
     var reset = false
 
-    /// Patroni requires this option, though its help names a default (TOOL-082).
+    /// Patroni requires this option, although its help text gives a default (TOOL-082).
     @Option(name: .customLong("switch-when"), help: "Which new roles are meant")
     var switchWhen = Occasion.promoted
 

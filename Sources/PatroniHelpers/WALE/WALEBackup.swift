@@ -5,7 +5,7 @@ import PatroniClusterModel
 /// The backup that `wal-e backup-list --detail LATEST` shows.
 struct WALEBackup: Equatable {
     var size: Int64
-    /// The restored server needs WAL from this position on.
+    /// The LSN from which the restored server needs WAL.
     var start: LSN
 
     /// Why there is no usable backup.
@@ -23,7 +23,7 @@ struct WALEBackup: Equatable {
         }
     }
 
-    /// Reads a line of names and a line of values, both separated by tabs (TOOL-026).
+    /// Parses a header line and a line of values, both tab-separated (TOOL-026).
     init(list: String) throws(Problem) {
         let rows = list.split(whereSeparator: \.isNewline).map {
             $0.split(separator: "\t", omittingEmptySubsequences: false)
@@ -39,8 +39,9 @@ struct WALEBackup: Equatable {
         self.start = start
     }
 
-    /// WAL-E supports only WAL segments of 16 MB: eight digits each for timeline, high half of the position and the
-    /// segment's number in it. Patroni loses the last digit of such a position (TOOL-081).
+    /// Computes the LSN from a WAL file name and an offset. WAL-E supports only 16 MB segments. The name has eight
+    /// digits each for the timeline, the high half of the LSN and the segment number within it. Patroni drops the last
+    /// digit of such an LSN (TOOL-081).
     private static func position(file: Substring, offset: UInt64) -> LSN? {
         guard file.utf8.count == 24, offset < 1 << 24, let high = UInt64(file.dropFirst(8).prefix(8), radix: 16),
             let number = UInt64(file.dropFirst(16), radix: 16), number < 256
@@ -48,7 +49,7 @@ struct WALEBackup: Equatable {
         return LSN(high << 32 | number << 24 | offset)
     }
 
-    /// Whether replaying that much WAL is less work than copying the leader.
+    /// Returns whether replaying `wal` bytes of WAL is cheaper than a base backup of the leader.
     func isWorthIt(behind wal: Int64, megabytes: Int, percentage: Int) -> Bool {
         Double(wal) < Double(megabytes) * 1_048_576
             && Double(wal) < (Double(size) * Double(percentage) / 100).rounded(.down)

@@ -1,4 +1,4 @@
-// One attempt: finds the backup, measures the WAL written since, and lets WAL-E fetch the backup.
+// One restore attempt: finds the latest backup, measures the WAL written since, and fetches the backup with WAL-E.
 
 import Glibc
 import Logging
@@ -9,7 +9,7 @@ import PatroniSupport
 import SystemPackage
 
 struct WALERestore {
-    /// The statuses that Patroni knows (TOOL-029, TOOL-080).
+    /// The exit statuses that Patroni defines (TOOL-029, TOOL-080).
     static let later: Int32 = 1
     static let never: Int32 = 2
 
@@ -17,7 +17,7 @@ struct WALERestore {
     let logger: Logger
     let time: SystemTime
 
-    /// The arguments of `envdir` up to WAL-E's own command.
+    /// The arguments for `envdir` that precede the WAL-E subcommand.
     private var words: [String] {
         [options.envdir, "wal-e"] + (options.usesInstanceProfile.isOn ? ["--aws-instance-profile"] : [])
     }
@@ -58,8 +58,8 @@ struct WALERestore {
         return await fetch()
     }
 
-    /// Bytes of WAL written since `start`. Zero without a leader's address (TOOL-027); nil when the leader is needed
-    /// but can't be reached (TOOL-028).
+    /// Returns the number of WAL bytes written since `start`. It is zero if there is no leader address (TOOL-027), and
+    /// nil if the leader is required but unreachable (TOOL-028).
     private func walWritten(since start: LSN) async -> Int64? {
         if options.connstring.isEmpty { return 0 }
         for attempt in 0...options.retries {
@@ -108,8 +108,8 @@ struct WALERestore {
         return 0
     }
 
-    /// Replaces a `pg_wal` link whose target doesn't exist: the backup may come from a machine with a separate WAL
-    /// disk.
+    /// Replaces a `pg_wal` symlink whose target does not exist, because the backup might come from a host with a
+    /// separate WAL disk.
     private func mendWALFolder() throws(FileError) {
         let path = FilePath(options.datadir).appending("pg_wal")
         if try FileReading.kind(path) != nil { return }

@@ -1,4 +1,4 @@
-// `patroni_wale_restore`: creates a replica from a WAL-E backup, when that is quicker than a copy of the leader.
+// `patroni_wale_restore`: creates a replica from a WAL-E backup if that is faster than a base backup of the leader.
 
 import ArgumentParser
 import Logging
@@ -6,7 +6,8 @@ import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 
-/// The options are Patroni's (TOOL-015 to TOOL-024). Its numeric switches also accept other spellings of yes and no.
+/// The options are the same as Patroni's (TOOL-015 to TOOL-024). The numeric switches also accept other Boolean
+/// spellings.
 struct WALERestoreCommand: HelperCommand {
     static let configuration = CommandConfiguration(
         commandName: "patroni_wale_restore",
@@ -37,7 +38,7 @@ struct WALERestoreCommand: HelperCommand {
     @Option(name: .customLong("no_leader"), help: "1: restore although the leader can't be reached")
     var worksWithoutLeader = Switch()
 
-    /// 1 or 0, as in Patroni; `true` and `on`, as YAML passes them.
+    /// A Boolean option. It accepts 1 and 0, as in Patroni, and values such as `true` and `on` that come from YAML.
     struct Switch: ExpressibleByArgument {
         var isOn = false
         init() {}
@@ -56,7 +57,7 @@ struct WALERestoreCommand: HelperCommand {
         let time = SystemTime()
         let restore = WALERestore(options: self, logger: Logger(label: "patroni_wale_restore"), time: time)
         var status = WALERestore.later
-        // Only a failure of WAL-E itself is worth another attempt (TOOL-030).
+        // Only a failure of WAL-E itself is retried (TOOL-030).
         for attempt in 0...retries where status == WALERestore.later {
             if attempt > 0 { await time.sleep(until: time.now + .seconds(1)) }
             status = await restore.run()

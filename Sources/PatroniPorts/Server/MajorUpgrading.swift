@@ -41,7 +41,7 @@ package protocol MajorUpgrading: Sendable {
 /// Whether a member can delete the old cluster before it has a copy of the new one.
 package enum OldDataDeletion: Sendable, Hashable {
     case forbidden
-    /// Another replica has the new cluster. The old data are deleted if they are in the way and hold nothing unique.
+    /// Another replica has the new cluster. The old data is deleted if it is in the way and contains nothing unique.
     case redundant
     /// An operator has requested the reinitialization.
     case requested
@@ -51,6 +51,6 @@ package enum OldDataDeletion: Sendable, Hashable {
 package enum UpgradedCopy: Sendable, Hashable {
     /// The copy is complete and waits for ``MajorUpgrading/activateUpgradedCluster()``.
     case staged
-    /// The data directory cannot be exchanged, and its deletion is allowed.
+    /// The data directory cannot be swapped, so it has to be emptied first, which is allowed.
     case needsEmptyDirectory
 }

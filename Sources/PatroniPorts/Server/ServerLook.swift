@@ -11,7 +11,7 @@ package struct ServerLook: Sendable {
     package var slots: [String: LSN]
     /// The logical slots that this replica has yet to copy from the primary.
     package var missingSlots: [String]
-    /// Why a slot that this member should have is missing or unusable, by slot name.
+    /// The reason why each desired slot is missing or unusable, keyed by slot name.
     package var slotProblems: [String: String] = [:]
     /// The `old_value` and `new_value` of each parameter whose change requires a restart (CFG-277).
     package var pendingRestart: JSONObject

@@ -1,14 +1,14 @@
-// PostgreSQL's answer to the REST API, on a connection of its own, and how a snapshot takes it in.
+// The PostgreSQL status that the REST API reads on its own connection, and how it is merged into a snapshot.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// One answer of PostgreSQL, or its silence.
+/// The result of one status query.
 package struct ServerReading: Sendable, Hashable {
-    /// Nil: no connection was left to ask on, which says nothing about the server.
+    /// The server status, or nil if no connection was available, which implies nothing about the server.
     package var status: ServerStatus?
     package var walSenders: [WalSender]
-    /// When PostgreSQL was asked: later changes are not in the answer.
+    /// When the query was sent. The result does not include later changes.
     package var asked: Moment
 
     package init(status: ServerStatus?, walSenders: [WalSender] = [], asked: Moment) {
@@ -19,7 +19,7 @@ package struct ServerReading: Sendable, Hashable {
 }
 
 extension StatusSnapshot {
-    /// This snapshot with PostgreSQL's answer in it, if that is newer than the loop's last look.
+    /// Returns this snapshot updated with the reading, if that is newer than the HA loop's last observation.
     package func with(_ reading: ServerReading) -> StatusSnapshot {
         var fresh = self
         fresh.walSenders = reading.walSenders
@@ -30,13 +30,14 @@ extension StatusSnapshot {
         return fresh
     }
 
-    /// SQL is asked only in these states (API-091).
+    /// Whether PostgreSQL is queried in the current state (API-091).
     package var asksServer: Bool { [.running, .restarting, .starting].contains(state) }
 }
 
 extension ServerStatus {
-    /// Replay returns to no older timeline while PostgreSQL runs. Where the replication login is refused, the loop may have seen a
-    /// newer one than this reading: other members judge by it whether this one's WAL counts.
+    /// Keeps the newer timeline of the two, because replay never returns to an older timeline while PostgreSQL runs. If
+    /// replication connections are rejected, the HA loop might have seen a newer timeline than this reading, and other
+    /// members use it to evaluate this member's WAL.
     fileprivate func notBefore(_ seen: ServerStatus) -> ServerStatus {
         guard case .running(var server) = self, !server.isPrimary, let start = server.postmasterStart,
             case .running(let earlier) = seen, earlier.postmasterStart == start, let newest = earlier.timeline,
@@ -46,8 +47,8 @@ extension ServerStatus {
         return .running(server)
     }
 
-    /// This member's timeline may have the number of the cluster's and yet be another one. Other members must not take it for
-    /// the cluster's and wait for this member, so they are told `shared`, the last timeline in common.
+    /// Reports `shared`, the last common timeline, if this member is on a different timeline with the cluster's current
+    /// ID. Other members must not mistake it for the cluster's timeline and wait for this member.
     package func told(sharing shared: Timeline?) -> ServerStatus {
         guard let shared, case .running(var server) = self, server.timeline == shared.next else { return self }
         server.timeline = shared

@@ -1,13 +1,15 @@
-// What the status page says about PostgreSQL, worked out once from a snapshot; health checks, JSON and metrics share it.
+// The PostgreSQL part of the status, derived once from a snapshot and shared by health checks, JSON and metrics.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// The server's part of the status: SQL's answer, or what the agent believes when there is none.
+/// The server's status from the SQL query, or from the agent's own state if there is no query result.
 package struct ServerSummary: Sendable {
-    /// SQL's answer; nil when there was none, or when the loop stands still and the answer may belong to an earlier role.
+    /// The query result. It is nil if there is none, or if the HA loop is stuck and the result might belong to an
+    /// earlier role.
     package let answer: RunningServer?
-    /// Nil is `unknown`: it should be running, but SQL gives no answer (API-066).
+    /// The member state. Nil is reported as `unknown`, which means that PostgreSQL should be running but does not
+    /// respond (API-066).
     package let state: MemberState?
     package let role: MemberRole
     package let isSyncStandby: Bool
@@ -37,13 +39,13 @@ package struct ServerSummary: Sendable {
     package var stateText: String { state?.rawValue ?? "unknown" }
     package var isRunning: Bool { state == .running }
     package var standby: StandbyProgress? { answer?.standby }
-    /// The position that a standby shows as received: without one, the replayed position (API-071).
+    /// The received LSN to report for a replica. It falls back to the replayed LSN (API-071).
     package var received: LSN? { standby.map { max($0.received ?? $0.replayed, $0.endOfLocalWAL ?? .zero) } }
     package var replayed: LSN { standby?.replayed ?? .zero }
 }
 
 extension StatusSnapshot {
-    /// The newest known position of the leader; zero when unknown (API-048, API-200).
+    /// Returns the leader's latest known LSN, or zero if it is unknown (API-048, API-200).
     package func leaderPosition(_ server: ServerSummary) -> LSN {
         max(cluster?.status.position ?? .zero, server.standby?.latestUpstreamEnd ?? .zero)
     }

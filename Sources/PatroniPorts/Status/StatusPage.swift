@@ -1,4 +1,4 @@
-// The status page (`GET /patroni` and the body of every health check): a snapshot as JSON, field by field in Patroni's order.
+// Renders a snapshot as the body of `GET /patroni` and of every health check, with the fields in Patroni's order.
 
 import PatroniClusterModel
 import PatroniHA
@@ -19,7 +19,7 @@ package enum StatusPage {
         return out
     }
 
-    /// SQL's answer, or state and role alone (API-066 to API-077).
+    /// Returns the fields from the SQL query, or only the state and role if there is no result (API-066 to API-077).
     private static func serverPart(_ snapshot: StatusSnapshot, now: Moment) -> JSONObject {
         let server = ServerSummary(snapshot, now: now)
         var out = JSONObject()
@@ -53,7 +53,7 @@ package enum StatusPage {
         }
     }
 
-    /// The fields that don't come from SQL (API-082 to API-089).
+    /// Adds the fields that do not come from SQL (API-082 to API-089).
     private static func addMemberPart(_ snapshot: StatusSnapshot, to out: inout JSONObject) {
         let tags = snapshot.tags.published
         if !tags.isEmpty { out["tags"] = .object(tags) }
@@ -81,7 +81,7 @@ package enum StatusPage {
         }
     }
 
-    /// `2026-11-21 04:55:23.273307+00:00` (API-018).
+    /// Formats a time as `2026-11-21 04:55:23.273307+00:00` (API-018).
     private static func timestamp(_ time: WallTime) -> JSON { .string(time.iso8601(separator: " ")) }
 }
 

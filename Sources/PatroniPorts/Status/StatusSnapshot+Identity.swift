@@ -3,7 +3,7 @@
 import PatroniClusterModel
 
 extension StatusSnapshot {
-    /// During a major upgrade the members of one cluster have two system identifiers.
+    /// This member's identity. During a major upgrade, it includes both of the cluster's system identifiers.
     package var identity: PeerIdentity {
         let cluster = cluster ?? lastCluster
         return PeerIdentity(

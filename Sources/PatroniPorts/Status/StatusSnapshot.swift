@@ -1,4 +1,4 @@
-// What this member knows about itself at one moment: the only source of health checks.
+// A snapshot of this member's state, which is the only input of the health checks.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -6,27 +6,28 @@ import PatroniHA
 import PatroniSupport
 import Synchronization
 
-/// An immutable picture, published by the agent after every look and every turn. It says when the next turn is due, so
-/// that a hung loop turns health checks negative by itself.
+/// The agent publishes a snapshot after every observation and every HA cycle. It includes when the next cycle is due,
+/// so that health checks fail automatically if the HA loop hangs.
 package struct StatusSnapshot: Sendable, Hashable {
     package var name: MemberName
     package var scope: String
-    /// Patroni's version that this program stands for, for `patroni.version` and metrics.
+    /// The compatible Patroni version, for `patroni.version` and metrics.
     package var version: String
-    /// This program's own version.
+    /// The version of patroni-swift.
     package var program: ProgramVersion?
 
     // MARK: PostgreSQL
 
-    /// What the agent believes the server is doing.
+    /// The server state according to the agent.
     package var state: MemberState
-    /// The role as the agent knows it; SQL's answer counts more when there is one (API-055, API-068).
+    /// The role according to the agent. A SQL query result takes precedence (API-055, API-068).
     package var role: MemberRole
-    /// What the last look found.
+    /// The last observed server status.
     package var server: ServerStatus
-    /// When ``server`` was looked at.
+    /// When ``server`` was observed.
     package var serverSeen: Moment
-    /// The last timeline shared with the cluster, when this member's next one has the cluster's number and is another.
+    /// The last timeline shared with the cluster. It is set if this member is on a different timeline with the
+    /// cluster's current ID.
     package var sharedTimeline: Timeline?
     package var walSenders: [WalSender]
     package var systemIdentifier: SystemIdentifier?
@@ -36,47 +37,48 @@ package struct StatusSnapshot: Sendable, Hashable {
     package var scheduledRestart: ScheduledRestart?
     package var conditions = ServerConditions()
 
-    // MARK: the cluster
+    // MARK: Cluster
 
-    /// The last view of the store; nil: there is none, or the store can't be reached (API-046).
+    /// The last cluster state from the DCS, or nil if there is none or the DCS is unreachable (API-046).
     package var cluster: Cluster?
     package var settings: ClusterSettings
-    /// Seconds since 1970 (API-081).
+    /// When the DCS last responded, in seconds since 1970 (API-081).
     package var dcsLastSeen: Int64
-    /// What the last known `failsafe` key says; nil when it holds no map (API-064).
+    /// The last known `failsafe` map, or nil if the key holds no map (API-064).
     package var failsafeMembers: [MemberName: String]?
-    /// Until then a primary goes on without the store: this one, or one that asked this member (API-080).
+    /// When failsafe mode ends, either for this primary or for a primary that this member gave its consent to
+    /// (API-080).
     package var failsafeUntil: Moment?
-    /// The primary that last asked this member, if that was another member.
+    /// The other member that last sent a failsafe request to this one.
     package var failsafeLeader: MemberName?
 
-    // MARK: this member
+    // MARK: Member
 
     /// The effective tags, as published.
     package var tags: Tags
-    /// This member is the leader until then: ttl after the start of the last successful renewal (API-052).
+    /// When this member's leadership expires, which is `ttl` after the start of the last successful renewal (API-052).
     package var leaderUntil: Moment?
-    /// When the next turn of the loop is due at the latest (API-056).
+    /// The latest time at which the next HA cycle is due (API-056).
     package var nextTurn: Moment
     package var hasWatchdogFailed: Bool
-    /// Records waiting to be logged; shown when more than two (API-088).
+    /// The number of queued log records. It is reported if there are more than two (API-088).
     package var logQueueSize: Int
     package var logRecordsLost: Int
     package var sealing = SealingCounts()
-    /// Members of a Citus cluster's other groups, at its coordinator (API-027).
+    /// On a Citus coordinator, the members of the other groups (API-027).
     package var neighbours: [Member] = []
-    /// What this member had alone when its data were last thrown away.
+    /// The transactions that were lost when this member's data was last discarded.
     package var loss: LostTail?
     /// Set if another agent has recently used this member's name.
     package var duplicateWarning: String?
-    /// The last cluster with a leader that was read, however long ago.
+    /// The last cluster state that had a leader, regardless of its age.
     package var lastCluster: Cluster?
 
-    /// Counts since the agent's start.
+    /// Sealed failover counters since the agent started.
     package struct SealingCounts: Sendable, Hashable {
-        /// This member took over from a silent leader.
+        /// How often this member took over from an unreachable leader.
         package var takeovers: Int64 = 0
-        /// PostgreSQL was suspended, because neither enough standbys nor the store answered.
+        /// How often PostgreSQL was suspended because neither enough standbys nor the DCS responded.
         package var holds: Int64 = 0
         package init() {}
     }
@@ -119,12 +121,12 @@ package struct StatusSnapshot: Sendable, Hashable {
     package func isFailsafeActive(at now: Moment) -> Bool { failsafeUntil.map { now < $0 } ?? false }
     package func isLeader(at now: Moment) -> Bool { leaderUntil.map { now < $0 } ?? false }
 
-    /// The loop runs, even if a silent store delays it: `ttl` allows for that. What a stuck loop once believed counts no
-    /// more.
+    /// Whether the HA loop is still running. A delay of up to `ttl` is tolerated, because an unreachable DCS can cause
+    /// one. The snapshot of a stuck loop must not be trusted.
     package func isCurrent(at now: Moment) -> Bool { now < nextTurn + settings.ttl }
 }
 
-/// Passes the agent's snapshots to the REST API; neither waits for the other.
+/// Passes snapshots from the agent to the REST API without either waiting for the other.
 package final class StatusHolder: Sendable {
     private struct Board {
         var snapshot: StatusSnapshot
@@ -132,18 +134,18 @@ package final class StatusHolder: Sendable {
     }
 
     private let board: Mutex<Board>
-    /// The REST API, which answers from here. It needs the agent to exist first.
+    /// The REST API that serves these snapshots. It is set later, because it can only be created after the agent.
     private let service = Mutex<(any StatusService)?>(nil)
 
     package init(_ first: StatusSnapshot) { board = Mutex(Board(snapshot: first)) }
 
     package var current: StatusSnapshot { board.withLock { $0.snapshot } }
-    /// Grows with every change, so that pages made from a snapshot can be kept until then.
+    /// Incremented on every change, so that responses built from a snapshot can be cached until the next one.
     package var number: Int { board.withLock { $0.number } }
 
     package func use(_ service: any StatusService) { self.service.withLock { $0 = service } }
 
-    /// The REST API takes over changed settings; the reason when it keeps its old ones.
+    /// Passes changed settings to the REST API. Returns an error message if it keeps the old ones.
     package func follow(_ settings: RestAPISettings) async -> String? {
         let service = service.withLock { $0 }
         return await service?.follow(settings)
@@ -156,7 +158,8 @@ package final class StatusHolder: Sendable {
         }
     }
 
-    /// A turn has begun: the loop runs, even if this turn waits for the store before it has news.
+    /// Records that an HA cycle has started, so that the loop counts as running even while this cycle waits for the
+    /// DCS.
     package func expectTurn(by moment: Moment) {
         board.withLock { board in
             board.snapshot.nextTurn = moment

@@ -1,11 +1,12 @@
-// The first start after a bootstrap, and the files that are put right once the users are made (HA-061, HA-062).
+// The configuration for the first start after a bootstrap, and the final configuration once the users exist (HA-061,
+// HA-062).
 
 import PatroniConfiguration
 import PatroniPlatform
 
 extension Bootstrap {
-    /// What to write before the first start. A custom method's cluster is opened to this machine, recovers as the
-    /// method says, and is without hot standby when it promotes by itself.
+    /// Returns the configuration for the first start. After a custom method, the server trusts local connections, uses
+    /// the method's recovery settings, and runs without hot standby if it promotes itself.
     func firstConfiguration(_ parameters: Parameters) -> WantedConfiguration {
         let plan = plan
         var wanted = WantedConfiguration(parameters: parameters, recovery: plan.recovery)
@@ -15,13 +16,15 @@ extension Bootstrap {
         return wanted
     }
 
-    /// After ``BootstrapUsers/create(_:hook:by:)``: the files of an ordinary primary. Afterwards reload, or restart when
-    /// `hba_file` is elsewhere or hot standby was off; connections made without password are to be closed.
+    /// Writes the configuration of a normal primary. Call this after ``BootstrapUsers/create(_:hook:by:)``.
+    ///
+    /// The caller must then reload the server, or restart it if `hba_file` names a different file or hot standby was
+    /// off. The caller must also close connections that were opened without a password.
     func finish(_ parameters: Parameters) async throws(BootstrapError) -> ConfigurationChange {
         let configuration = ServerConfiguration(server)
         do throws(FileError) {
             if plan.isCustom, server.settings.hba?.isEmpty != false {
-                // Without configured access rules the restored cluster's own come back.
+                // If no pg_hba.conf rules are configured, the restored cluster's original rules are reinstated.
                 let path = server.files.hostBasedAuthentication
                 try await offPool { () throws(FileError) in try DurableFile.remove(path) }
                 try await configuration.restoreFromBackups(parameters)

@@ -1,16 +1,16 @@
-// Making the first data directory of a cluster: initdb, or the operator's own method.
+// Creates the first data directory of a cluster with initdb or with a custom bootstrap method.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Why there is no new cluster.
+/// An error that prevented the bootstrap of a new cluster.
 package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible {
     case forbiddenOptions(tool: String, [String])
     case malformedCommand(String)
     case program(ProgramError)
-    /// The tool ran and failed.
+    /// The tool started but did not exit successfully.
     case failed(tool: String, ProgramResult)
     case file(FileError)
     case server(PostmasterError)
@@ -30,14 +30,14 @@ package enum BootstrapError: Error, Sendable, Hashable, CustomStringConvertible 
         case .sql(let error, let doing): "\(doing): \(error)"
         }
     }
-    /// Of all of PostgreSQL's programs only initdb insists on a name for the uid it runs under.
+    /// Advice for a uid that has no user name. initdb is the only PostgreSQL binary that requires one.
     package static var namelessUser: String {
         "uid \(Machine.userID) has no name in this system's user database, and initdb needs one: add a line for it to "
             + "/etc/passwd (the image's entrypoint does), or run the container under a uid that has one"
     }
 }
 
-/// What the first start after a bootstrap needs to know.
+/// The bootstrap method, and the settings that it implies for the first start.
 struct BootstrapPlan: Sendable, Hashable {
     enum Method: Sendable, Hashable {
         case initdb
@@ -45,24 +45,25 @@ struct BootstrapPlan: Sendable, Hashable {
     }
 
     var method: Method
-    /// A restored backup may have to recover up to a target first.
+    /// The recovery settings for a restored backup that must first recover to a target.
     var recovery: RecoverySettings?
     var keepsExistingRecovery = false
-    /// The restored cluster recovers and promotes by itself: with hot_standby it could refuse too small settings.
+    /// Whether `hot_standby` is turned off because the restored cluster recovers and promotes itself. A hot standby
+    /// could refuse to start if some settings are too low.
     var disablesHotStandby = false
 
     var isCustom: Bool { method != .initdb }
 }
 
-/// Creates the data directory. Starting the server, waiting and ``BootstrapUsers`` follow.
+/// Creates the data directory. The caller then starts the server, waits for it and runs ``BootstrapUsers``.
 struct Bootstrap: Sendable {
     let server: LocalServer
     let settings: BootstrapSettings
     let programs: PostgresPrograms
-    /// The method has run the recovery itself, so its recovery settings must not be applied a second time.
+    /// Whether the method has already run the recovery, in which case its recovery settings must not be applied again.
     var isRecovered = false
 
-    /// What will be done; nothing happens yet.
+    /// The plan that the settings describe. Reading it has no side effects.
     var plan: BootstrapPlan {
         if !settings.isCustom { return BootstrapPlan(method: .initdb) }
         let section = settings.methods[settings.method]?.object ?? JSONObject()
@@ -78,8 +79,8 @@ struct Bootstrap: Sendable {
         return plan
     }
 
-    /// Runs the method. The data directory must be empty; after a failure it is the caller's to put aside (HA-055).
-    /// Cancelling the task ends the tool.
+    /// Runs the bootstrap method. The data directory must be empty. After a failure, the caller must move it aside
+    /// (HA-055). Cancelling the task terminates the tool.
     ///
     /// - Returns: The value of ``isRecovered`` for the first start.
     @discardableResult
@@ -89,7 +90,8 @@ struct Bootstrap: Sendable {
         case .initdb: try await initialize(by: deadline)
         case .custom(let name): isRecovered = try await runCustom(name, by: deadline)
         }
-        // Before the backups are taken, so that a replica gets the same access rules (HA-049).
+        // The pg_hba.conf rules are added before the backup copies are saved, so that replicas get the same rules
+        // (HA-049).
         let configuration = ServerConfiguration(server)
         let parameters = ServerParameters.wanted(server)
         do throws(FileError) {
@@ -106,7 +108,7 @@ struct Bootstrap: Sendable {
         var arguments = options.arguments + ["--pgdata=\(server.files.data)"]
         let superuser = server.settings.superuser
         if !superuser.username.isEmpty { arguments.append("--username=\(superuser.username)") }
-        // The directory of the passfile is the only place where this process is sure to be allowed to write.
+        // The passfile's directory is the only location that this process is certain to be able to write to.
         let passwordFile = superuser.password == nil ? nil : server.settings.passfile.appendingSuffix(".initdb")
         if let passwordFile, let password = superuser.password {
             let files = server.files
@@ -145,8 +147,8 @@ struct Bootstrap: Sendable {
             try await leftover?.shutDown()
         } catch { throw .server(error) }
         do throws(FileError) {
-            // The directory came from a backup: its configuration comes out of the copies, and nothing in it may promote the
-            // server at once (HA-060).
+            // The directory was restored from a backup. Its configuration files are restored from their backup copies,
+            // and nothing in it must trigger an immediate promotion (HA-060).
             let configuration = ServerConfiguration(server)
             try await configuration.prepareRestored(ServerParameters.wanted(server))
             if leftover != nil || !plan.keepsExistingRecovery && plan.recovery == nil {

@@ -1,15 +1,15 @@
-// The users every cluster needs, and the operator's script for all others (HA-051 to HA-053).
+// Creates the roles that every cluster needs, and runs the operator's `post_bootstrap` script (HA-051 to HA-053).
 
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Runs once in a cluster's life, on its first primary, before other members know of the cluster.
+/// Role setup that runs once per cluster, on its first primary, before other members can discover the cluster.
 struct BootstrapUsers: Sendable {
     let server: LocalServer
     let programs: PostgresPrograms
 
-    /// Creates or changes the users and runs the hook. `local` is how the superuser reaches this server.
+    /// Creates or alters the roles and runs the hook. `local` is the superuser's connection to this server.
     func create(
         _ local: ConnectionString, hook: String?, by deadline: Moment
     ) async throws(BootstrapError) {
@@ -34,14 +34,15 @@ struct BootstrapUsers: Sendable {
         await connection.close()
     }
 
-    /// Setting up has no time limit of its own and must not wait for standbys that don't exist yet.
+    /// Returns `local` without a statement timeout and with local commits, because setup must not wait for standbys
+    /// that do not exist yet.
     static func patient(_ local: ConnectionString) -> ConnectionString {
         var connection = local
         connection["options"] = "-c statement_timeout=0 -c synchronous_commit=local"
         return connection
     }
 
-    /// What pg_rewind calls on its source (HA-051).
+    /// Returns `GRANT` statements for the functions that pg_rewind calls on its source server (HA-051).
     static func grants(to user: String) -> [String] {
         [
             "pg_ls_dir(text, boolean, boolean)", "pg_stat_file(text, boolean)", "pg_read_binary_file(text)",
@@ -49,7 +50,7 @@ struct BootstrapUsers: Sendable {
         ].map { "GRANT EXECUTE ON FUNCTION pg_catalog.\($0) TO \(SQLQuoting.identifier(user))" }
     }
 
-    /// The statement that makes `user` what it should be.
+    /// Returns the `CREATE ROLE` or `ALTER ROLE` statement for `user`.
     static func statement(_ user: PostgresUser, attribute: String?, exists: Bool) -> String {
         var words = [exists ? "ALTER ROLE" : "CREATE ROLE", SQLQuoting.identifier(user.username), "WITH"]
         if let attribute { words.append(attribute) }
@@ -60,7 +61,7 @@ struct BootstrapUsers: Sendable {
         return words.joined(separator: " ")
     }
 
-    /// Passwords must appear neither in the server's log nor in its statistics (HA-052).
+    /// Statements that keep passwords out of the server's log and statistics (HA-052).
     private static let silently = [
         "SET log_statement TO none", "SET log_min_duration_statement TO -1", "SET log_min_error_statement TO 'log'",
         "SET pg_stat_statements.track_utility TO 'off'", "SET pgaudit.log TO 'none'",
@@ -79,7 +80,8 @@ struct BootstrapUsers: Sendable {
         } catch { throw .sql(error, doing: "creating user \(user.username)") }
     }
 
-    /// The operator's script gets a connection string, its password by way of the passfile (HA-053).
+    /// Runs the operator's script with a connection string as its last argument. The password is supplied through the
+    /// passfile (HA-053).
     private func run(hook: String?, _ local: ConnectionString, by deadline: Moment) async throws(BootstrapError) {
         guard let hook, !hook.isEmpty else { return }
         guard let words = CommandWords(hook) else { throw .malformedCommand(hook) }
@@ -88,7 +90,7 @@ struct BootstrapUsers: Sendable {
         connection["application_name"] = nil
         connection["connect_timeout"] = nil
         var login = connection
-        // Both the socket and the loopback address are looked up as `localhost`.
+        // libpq looks up both the socket and the loopback address as `localhost` in the passfile.
         if login["host"] == nil { login["host"] = "localhost" }
         var environment = await ServerConfiguration(server).passfileEnvironment(for: login)
         environment["PGOPTIONS"] = "-c synchronous_commit=local -c statement_timeout=0"

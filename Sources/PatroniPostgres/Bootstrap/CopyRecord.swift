@@ -1,13 +1,14 @@
-// Notes that a copy begins: pg_basebackup fills folders outside of the data directory first, and when it breaks nothing in the
-// data directory tells of them. Blocking.
+// Records that a clone is in progress. pg_basebackup fills directories outside the data directory first, and if it
+// fails, nothing in the data directory refers to them. All functions block.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The file beside the data directory that says "a copy is under way", as long as one is.
+/// A marker file that exists next to the data directory while a clone is in progress.
 struct CopyRecord: Sendable, Hashable {
-    /// Folders that the copy fills and that held nothing before: what is in them afterwards is the copy's.
+    /// The directories that the clone writes to and that were empty before it started. Everything in them belongs to
+    /// the clone.
     var folders: [OutsideFolder] = []
 
     private static let header =
@@ -15,7 +16,8 @@ struct CopyRecord: Sendable, Hashable {
 
     static func path(_ data: FilePath) -> FilePath { data.appendingSuffix(".copying") }
 
-    /// Nil when no copy is under way, or when it could not be written down: a volume is often mounted at the data directory.
+    /// Reads the marker. Returns nil if no clone is in progress or if the marker could not be written, which is common
+    /// when a volume is mounted at the data directory.
     static func read(_ data: FilePath) -> CopyRecord? {
         guard let text = try? FileReading.text(path(data)) else { return nil }
         return CopyRecord(

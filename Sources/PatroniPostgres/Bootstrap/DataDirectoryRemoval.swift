@@ -1,4 +1,4 @@
-// Removing a data directory, or putting it aside: the only place that does either (HA-055, HA-074).
+// The only code that removes a data directory or moves it aside (HA-055, HA-074).
 
 import Glibc
 import PatroniPlatform
@@ -6,11 +6,12 @@ import SystemPackage
 
 /// Why a data directory could not be removed.
 package enum RemovalError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// A path that cannot be a data directory, such as `/`: nothing was touched.
+    /// The path cannot be a data directory (for example `/`). Nothing was changed.
     case notADataDirectory(FilePath)
-    /// A server still runs there: nothing was touched.
+    /// A server is still running in the directory. Nothing was changed.
     case serverRuns(pid: Int32)
-    /// One may run there, and this is why it can't be told: nothing was touched.
+    /// A server might be running in the directory. The value explains why this could not be determined. Nothing was
+    /// changed.
     case serverMayRun(String)
     case file(FileError)
 
@@ -24,16 +25,16 @@ package enum RemovalError: Error, Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// What became of the data directory.
+/// The result of removing a data directory.
 package enum RemovalOutcome: Sendable, Hashable {
     case removed
-    /// The directory is gone. Files in the folders of its tablespaces that are not this database's have stayed; the
-    /// sentences tell.
+    /// The directory was removed, but files of other clusters remain in its tablespace directories. The messages
+    /// describe them.
     case removedExcept([String])
-    /// The directory could not be removed, so it is out of the way under another name.
+    /// The directory could not be removed, so it was renamed.
     case renamed(to: FilePath, because: FileError)
 
-    /// What an operator ought to know.
+    /// Warnings to log for the operator.
     package var complaints: [String] {
         switch self {
         case .removed: []
@@ -44,26 +45,28 @@ package enum RemovalOutcome: Sendable, Hashable {
 }
 
 package enum DataDirectoryRemoval {
-    /// Removes the directory with its WAL and tablespaces, wherever they are, also those of a copy that broke. What can't be
-    /// removed is renamed. `version`: the major one, for a directory that doesn't tell.
+    /// Removes the directory together with its WAL and tablespace directories, including those of a failed clone. If
+    /// the directory cannot be removed, it is renamed. `version` is the major version to assume if the directory does
+    /// not record one.
     package static func remove(_ path: FilePath, version: Int? = nil) async throws(RemovalError) -> RemovalOutcome {
         try await offPool { () throws(RemovalError) -> RemovalOutcome in try removeBlocking(path, version) }
     }
 
-    /// Renames the directory, and what its links point to, with the suffix `.failed`; an older one of that name goes.
+    /// Renames the directory and the targets of its symbolic links by adding the suffix `.failed`. An existing
+    /// directory with that name is removed.
     static func putAside(_ path: FilePath) async throws(RemovalError) -> FilePath {
         try await offPool { () throws(RemovalError) -> FilePath in try putAsideBlocking(path) }
     }
 
-    /// What every system has below its root: never emptied, whatever a configuration says.
+    /// Standard top-level directories. They are never emptied, regardless of the configuration.
     private static let ofTheSystem: Set<String> = [
         "bin", "boot", "dev", "etc", "home", "lib", "lib32", "lib64", "libx32", "lost+found", "media", "mnt", "opt",
         "proc",
         "root", "run", "sbin", "srv", "sys", "tmp", "usr", "var",
     ]
 
-    /// Whether the directory may be removed when a member has to be made anew. A volume is often mounted directly below
-    /// the root.
+    /// Returns whether the directory may be removed to reinitialize a member. Other top-level directories are allowed
+    /// because volumes are often mounted there.
     package static func isPossible(_ path: FilePath) -> Bool {
         let parts = path.components.filter { $0.kind != .currentDirectory }
         guard path.isAbsolute, let first = parts.first, !parts.contains("..") else { return false }
@@ -75,7 +78,7 @@ package enum DataDirectoryRemoval {
         let found: PostmasterFile?
         do throws(FileError) { found = try PostmasterFile.find(path) } catch { throw .file(error) }
         guard let found else { return }
-        // A server that recovers in single-user mode has the negative of its number there.
+        // A server in single-user mode writes its PID as a negative number.
         if found.pid < 0, ProcessTable.workingDirectory(of: -found.pid) == FileReading.realPath(path) {
             throw .serverRuns(pid: -found.pid)
         }
@@ -99,7 +102,7 @@ package enum DataDirectoryRemoval {
             }
             if try FileReading.kind(path) == .directory { try empty(path) }
             try CopyRecord.remove(path)
-            // An operator's link stays: only what it leads to is emptied. So does a mount point.
+            // If the path is a symbolic link or a mount point, it is kept and only its contents are removed.
             if FileReading.link(path) == nil { _ = rmdir(path.string) }
             return kept.isEmpty ? .removed : .removedExcept(kept)
         } catch {
@@ -108,8 +111,8 @@ package enum DataDirectoryRemoval {
         }
     }
 
-    /// Takes the control file away, so that the directory is no database any more: a removal that was killed goes on after a
-    /// restart, and nothing starts what is left.
+    /// Renames the control file so that the directory is no longer a valid cluster. An interrupted removal then resumes
+    /// after a restart, and PostgreSQL cannot start from the remaining files.
     private static func condemn(_ path: FilePath) throws(FileError) {
         let (control, mark) = (path.appending("global/pg_control"), path.appending(UnfinishedCopy.condemned))
         if FileReading.exists(control) { return try DurableFile.move(control, to: mark) }
@@ -119,7 +122,7 @@ package enum DataDirectoryRemoval {
         try AtomicFile.write(mark, "", mode: GroupAccess.fileMode(for: mark))
     }
 
-    /// Brings the control file back: a directory that could not be removed may still be whole.
+    /// Restores the control file, because a directory that could not be removed might still be intact.
     private static func pardon(_ path: FilePath) {
         let mark = path.appending(UnfinishedCopy.condemned)
         guard let control = try? FileReading.bytes(mark) else { return }
@@ -130,7 +133,7 @@ package enum DataDirectoryRemoval {
         }
     }
 
-    /// Removes everything, the mark of ``condemn(_:)`` last.
+    /// Removes the contents of the directory. The marker from ``markForRemoval(_:)`` is removed last.
     private static func empty(_ path: FilePath) throws(FileError) {
         let global = path.appending("global")
         for name in try FileReading.names(in: path) where name != "global" { try FileTree.remove(path.appending(name)) }

@@ -5,12 +5,13 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The server runs with the script's port, parameters and access rules, so it is shut down and then started by the agent.
+/// A server that runs with the script's port, parameters and pg_hba.conf rules. The agent shuts it down and starts it
+/// again with its own.
 struct LeftoverServer: Sendable {
     private let postmaster: Postmaster
     private let programs: PostgresPrograms
 
-    /// Nil if no server is known to be running. If that is unclear, the next start refuses to run.
+    /// Returns the running server, or nil if none was found. If the search is inconclusive, the next start fails.
     static func find(in dataDirectory: FilePath, programs: PostgresPrograms) async -> LeftoverServer? {
         let search = await Postmaster.find(
             dataDirectory: dataDirectory, programs: programs, by: SystemTime().now + .seconds(10))
@@ -18,12 +19,14 @@ struct LeftoverServer: Sendable {
         return LeftoverServer(postmaster: postmaster, programs: programs)
     }
 
-    /// Returns when the server is a primary. A restart before that would discard a recovery target that only the script knows.
+    /// Waits until the server is a primary. An earlier restart would discard a recovery target that only the script
+    /// supplied.
     func waitForEndOfRecovery() async throws(PostmasterError) {
         let time = postmaster.time
         let reader = ControlDataReader(dataDirectory: postmaster.dataDirectory, programs: programs, time: time)
         while !Task.isCancelled, !postmaster.hasExited {
-            // In this order: until recovery has begun, the control file of a restored backup shows "in production".
+            // The status must be checked first, because the control file of a restored backup shows "in production"
+            // until recovery has begun.
             let deadline = time.now + .seconds(10)
             if await postmaster.status(by: deadline) == .ready,
                 (try? await reader.read(by: deadline))?.state == .inProduction
@@ -35,7 +38,7 @@ struct LeftoverServer: Sendable {
         throw PostmasterError("the server that the script started (pid \(postmaster.pid)) did not complete recovery")
     }
 
-    /// Waits for a fast shutdown, unless the task is cancelled.
+    /// Performs a fast shutdown and waits for it, unless the task is cancelled.
     func shutDown() async throws(PostmasterError) {
         let reason: String
         switch await postmaster.stop(.fast, by: .distantFuture) {

@@ -1,6 +1,6 @@
-// What a cluster has outside of its data directory: the folders of its tablespaces and of its WAL. Other clusters may have
-// files in the same places, so each file is recognised by its name, and each folder is checked for other clusters that use it.
-// Blocking.
+// The tablespace and WAL directories that a cluster has outside its data directory. Other clusters can have files in
+// the same locations, so files are identified by name and each directory is checked for use by other clusters. All
+// functions block.
 
 import Glibc
 import PatroniPlatform
@@ -11,7 +11,7 @@ package struct OutsideFolder: Sendable, Hashable {
 
     package var kind: Kind
     package var path: FilePath
-    /// The link in the data directory that leads there; nil: a copy broke before it had made the link.
+    /// The symbolic link in the data directory that points here, or nil if a clone failed before it created the link.
     package var link: FilePath?
 
     package init(kind: Kind, path: FilePath, link: FilePath? = nil) {
@@ -20,7 +20,7 @@ package struct OutsideFolder: Sendable, Hashable {
         self.link = link.map { FilePath($0.string) }
     }
 
-    /// The outside folders of a data directory, by its links and by the record of a copy into it.
+    /// Returns the external directories of a data directory, from its symbolic links and its clone marker.
     package static func all(of data: FilePath) throws(FileError) -> [OutsideFolder] {
         let linked = try linked(from: data)
         let known = Set(linked.map(\.path))
@@ -41,19 +41,20 @@ package struct OutsideFolder: Sendable, Hashable {
         }
     }
 
-    /// Does a cluster of this major version put such a file there? With an unknown version any cluster's would do.
+    /// Returns whether a cluster of this major version creates a file with this name here. If the version is nil, any
+    /// version matches.
     package func isOurs(_ name: String, version: Int?) -> Bool {
         switch kind {
         case .tablespace: return name.hasPrefix(version.map { "PG_\($0)_" } ?? "PG_")
         case .wal:
             if ["archive_status", "summaries", "RECOVERYXLOG", "RECOVERYHISTORY"].contains(name) { return true }
-            // Segments and histories begin with their timeline.
+            // The names of WAL segments and history files start with the timeline ID.
             let number = name.prefix { $0.isHexDigit }
             return name.hasPrefix("xlogtemp.") || number.count == 24 || number.count == 8 && name.contains(".history")
         }
     }
 
-    /// Removes this cluster's files from the folder. Returns why something was left; nil: nothing was.
+    /// Removes this cluster's files from the directory. Returns a message if any files remain, and otherwise nil.
     package func empty(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) -> String? {
         guard try FileReading.kind(path) == .directory else { return nil }
         let names = try FileReading.names(in: path)
@@ -71,7 +72,8 @@ package struct OutsideFolder: Sendable, Hashable {
         return "\(path)/\(first)\(more) is not of this database and stays"
     }
 
-    /// Moves what is this cluster's into a folder beside it with the suffix `.failed`; an older one of that name goes.
+    /// Moves this cluster's files to a sibling directory with the suffix `.failed`. An existing directory with that
+    /// name is removed.
     func putAside(_ cluster: ClusterOnDisk, _ others: [ClusterOnDisk]) throws(FileError) {
         let aside = path.appendingSuffix(".failed")
         if try FileReading.kind(path) == .directory {
@@ -87,16 +89,16 @@ package struct OutsideFolder: Sendable, Hashable {
             }
         }
         guard let link else { return }
-        // The link follows its target, so that what was put aside is a whole cluster.
+        // The link is updated to the new location, so that the moved cluster remains complete.
         try DurableFile.remove(link)
         guard symlink(aside.string, link.string) == 0 else { throw FileError("link", link, Errno.last) }
     }
 }
 
-/// A data directory as its files describe it.
+/// The location and version of a cluster, as read from its data directory.
 package struct ClusterOnDisk: Sendable, Hashable {
     var data: FilePath
-    /// The major version; nil when the directory doesn't tell it.
+    /// The major version, or nil if the directory does not record it.
     var version: Int?
 
     package init(_ data: FilePath, version: Int? = nil) {
@@ -104,11 +106,12 @@ package struct ClusterOnDisk: Sendable, Hashable {
         self.version = DataDirectoryVersion.read(data) ?? version
     }
 
-    /// The other clusters on this machine, as far as they can be seen: those of running servers, and the neighbours of `data`.
+    /// Returns the other clusters that can be found on this host: those of running servers, and those in sibling
+    /// directories of `data`.
     package static func others(than data: FilePath) -> [ClusterOnDisk] {
         let parent = (FileReading.realPath(data) ?? data).parent
         let neighbours = ((try? FileReading.names(in: parent)) ?? []).map { parent.appending($0) }
-        // Every process of a server works in its data directory.
+        // The working directory of every PostgreSQL process is its data directory.
         let running = Set(ProcessTable.all().compactMap { ProcessTable.workingDirectory(of: $0.pid) })
         let ours = FileReading.realPath(data)
         let places = Set(neighbours.compactMap(FileReading.realPath)).union(running).subtracting(
@@ -118,7 +121,8 @@ package struct ClusterOnDisk: Sendable, Hashable {
         }
     }
 
-    /// Tablespaces of other versions may lie side by side in one folder.
+    /// Returns whether this cluster uses the directory. Tablespaces of different major versions can share a directory,
+    /// which does not count as use.
     func uses(_ folder: OutsideFolder, version: Int?) -> Bool {
         if folder.kind == .tablespace, let version, let own = self.version, version != own { return false }
         guard let place = FileReading.realPath(folder.path), let folders = try? OutsideFolder.all(of: data) else {

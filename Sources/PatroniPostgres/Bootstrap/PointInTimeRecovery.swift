@@ -26,7 +26,8 @@ struct PointInTimeRecovery: Sendable {
             }
         } catch { throw JobFailure(error.description) }
         let options = await options()
-        // The action applies only at a stop point. Without one, the postmaster would open for writes.
+        // `recovery_target_action` applies only at a stop point. Without a stop point, the postmaster would accept
+        // writes.
         if target.hasStopPoint { try await replay(options) }
         try await endRecovery(options)
     }

@@ -1,5 +1,5 @@
-// What pg_basebackup is going to fill besides the data directory. When it breaks it cleans up the data directory alone, and the next
-// attempt would find its own remains in the way.
+// Tracks the directories that pg_basebackup writes to outside the data directory. After a failure, pg_basebackup cleans
+// up only the data directory, so the remaining files would block the next attempt.
 
 import Logging
 import PatroniConfiguration
@@ -8,7 +8,8 @@ import PatroniSupport
 import SystemPackage
 
 extension ReplicaCreation {
-    /// Writes down that a copy begins, and which folders held nothing before. Returns what will stand in its way.
+    /// Writes the clone marker, listing the external directories that are still empty. Returns a warning for each
+    /// directory that is not empty and will block the clone.
     func begin(from source: ServerAddress?, _ arguments: [String] = []) async -> [String] {
         var folders: [OutsideFolder] = []
         if let source {
@@ -24,11 +25,13 @@ extension ReplicaCreation {
             let taken = all.filter {
                 FileReading.exists($0.path) && (try? FileReading.names(in: $0.path))?.isEmpty != true
             }
-            // A method that keeps the data goes on from what an earlier copy has left.
+            // A method that keeps existing data resumes from an earlier clone, so the directories of that clone stay on
+            // the list.
             let earlier = CopyRecord.read(data)?.folders ?? []
             let record = CopyRecord(folders: all.filter { !taken.contains($0) && !earlier.contains($0) } + earlier)
             do throws(FileError) {
-                // Made as pg_basebackup makes it. Under root the folder would not belong to the server's user.
+                // The parent directory is created as pg_basebackup would create it. This is skipped for root, because
+                // the server's user would not own the directory.
                 if Machine.userID != 0 { try FileTree.create(data.parent, mode: 0o755) }
                 try record.write(data)
             } catch {
@@ -47,7 +50,7 @@ extension ReplicaCreation {
         await offPool { () -> Void in try? CopyRecord.remove(data) }
     }
 
-    /// Where the source's tablespaces will be on this machine; empty when the source can't be asked.
+    /// Returns the local paths of the source server's tablespaces, or an empty array if the source cannot be queried.
     package func tablespaces(of source: ServerAddress, _ arguments: [String]) async -> [String] {
         let query = "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace"
         let deadline = time.now + .seconds(5)
@@ -60,7 +63,7 @@ extension ReplicaCreation {
         return []
     }
 
-    /// As `--tablespace-mapping=OLD=NEW` says; an equals sign within a name has a backslash before it.
+    /// Applies `--tablespace-mapping=OLD=NEW` to a location. An equals sign in a path is escaped with a backslash.
     package static func place(of location: String, _ arguments: [String]) -> String {
         for argument in arguments where argument.hasPrefix("--tablespace-mapping=") {
             var names = [""]

@@ -1,4 +1,4 @@
-// Filling an empty data directory from another member or from a backup (HA-067 to HA-073).
+// Creates a replica in an empty data directory from another member or from a backup (HA-067 to HA-073).
 
 import Logging
 import PatroniClusterModel
@@ -7,11 +7,11 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Why no replica was made.
+/// An error that prevented the creation of a replica.
 enum ReplicaCreationError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// Every method was tried; the sentences tell how each failed.
+    /// Every method failed. The array has one message for each method.
     case allMethodsFailed([String])
-    /// Without a running member only methods marked `no_leader` can work, and there is none.
+    /// No member is running and no method is marked `no_leader`.
     case noMethodWithoutMember
     case cancelled
     case removal(RemovalError)
@@ -36,7 +36,7 @@ package struct ReplicaCreation: Sendable {
     let time: any TimeSource
     let logger: Logger
 
-    /// In a standby cluster the methods that `standby_cluster` names take precedence.
+    /// In a standby cluster, the methods listed in `standby_cluster` take precedence.
     package init(
         _ server: LocalServer, _ programs: PostgresPrograms, in standbyCluster: RemoteSource? = nil, logger: Logger,
         time: any TimeSource = SystemTime()
@@ -48,15 +48,16 @@ package struct ReplicaCreation: Sendable {
         self.time = time
     }
 
-    /// Is there a method that needs no running member (HA-065)?
+    /// Whether any method works without a running member (HA-065).
     var worksWithoutMember: Bool { methods.contains(where: worksWithoutMember) }
 
     private func worksWithoutMember(_ method: String) -> Bool {
         method != "basebackup" && server.settings.methods[method]?["no_leader"].flatMap(Tags.truth) == true
     }
 
-    /// Tries the methods in order until one succeeds, and returns its name. `source` nil: only methods that need no
-    /// member. `onlyBaseBackup`: `--from-leader`. Cancelling the task ends the tool that runs.
+    /// Tries the methods in order and returns the name of the first that succeeds. If `source` is nil, only methods
+    /// that need no member are tried. `onlyBaseBackup` corresponds to `--from-leader`. Cancelling the task terminates
+    /// the running tool.
     func create(from source: Endpoint?, onlyBaseBackup: Bool = false) async throws(ReplicaCreationError)
         -> String
     {
@@ -66,7 +67,8 @@ package struct ReplicaCreation: Sendable {
             onlyBaseBackup: onlyBaseBackup)
     }
 
-    /// The same from the remote of a standby cluster; of several hosts from the primary among them.
+    /// Creates a replica from the remote source of a standby cluster. If the source has several hosts, the primary is
+    /// used.
     func create(from remote: RemoteSource) async throws(ReplicaCreationError) -> String {
         let address = ServerAddress(remote)
         var connection = address.map { ConnectionString(to: $0, as: server.settings.replication) }
@@ -108,13 +110,14 @@ package struct ReplicaCreation: Sendable {
         throw .allMethodsFailed(failures)
     }
 
-    /// The version of the data directory, if it is older than the binaries.
+    /// Returns the major version of the data directory if it is older than that of the binaries.
     private func outdatedVersion() async -> Int? {
         let found = await offPool { DataDirectoryVersion.read(server.files.data) }
         return found.flatMap { $0 < server.version / 10000 ? $0 : nil }
     }
 
-    /// Two attempts, five seconds apart; nil when one succeeded, else what was wrong (HA-070).
+    /// Runs pg_basebackup up to twice, five seconds apart. Returns nil on success, and otherwise the failure message
+    /// (HA-070).
     private func baseBackup(
         _ source: ServerAddress?, _ connection: String, _ environment: [String: String]
     ) async throws(ReplicaCreationError) -> String? {
@@ -151,12 +154,14 @@ package struct ReplicaCreation: Sendable {
                 arguments.append(argument)
             }
         }
-        // Unlike Patroni: with a spread checkpoint a new replica waits for minutes. An operator can still ask for one.
+        // Unlike Patroni, the default is a fast checkpoint, because a spread checkpoint delays a new replica by
+        // minutes. The operator can override it.
         if !configured.contains(where: { $0.name == "checkpoint" }) { arguments.append("--checkpoint=fast") }
         return arguments
     }
 
-    /// One of the operator's methods; nil when it succeeded (HA-068, HA-069).
+    /// Runs a custom replica creation method. Returns nil on success, and otherwise the failure message (HA-068,
+    /// HA-069).
     private func run(
         _ method: String, _ connection: String, _ environment: [String: String]
     ) async throws(ReplicaCreationError) -> String? {
@@ -178,7 +183,8 @@ package struct ReplicaCreation: Sendable {
         return failure
     }
 
-    /// The section's own keys, then Patroni's; `no_params` leaves out Patroni's and the switches.
+    /// Returns the arguments for a custom method: the keys of its section, followed by Patroni's standard arguments.
+    /// `no_params` omits the standard arguments and the keys `no_params`, `no_leader` and `keep_data`.
     func customArguments(_ section: JSONObject, _ connection: String) -> [String] {
         var values = section
         values["command"] = nil
@@ -201,7 +207,7 @@ package struct ReplicaCreation: Sendable {
                 try await programs.run(executable, arguments, environment: environment, by: .distantFuture))
         } catch {
             if case .cancelled = error {
-                // Half a copy is no database, and must not be taken for one.
+                // A partial clone must not be mistaken for a valid cluster.
                 try await removeData()
                 throw .cancelled
             }

@@ -1,11 +1,12 @@
-// Names and texts inside statements that take no parameters.
+// Quotes identifiers and literals for SQL statements that do not accept parameters.
 
 import PatroniSupport
 
 package enum SQLQuoting {
     static func identifier(_ name: String) -> String { name.doubleQuoted }
 
-    /// With quotes only where the name needs them, behind a schema.
+    /// Quotes the name only if its characters require it. Keywords are not detected, so the name should follow a schema
+    /// qualifier.
     package static func name(_ name: String) -> String {
         let isPlain = name.utf8.allSatisfy { byte in
             switch byte {

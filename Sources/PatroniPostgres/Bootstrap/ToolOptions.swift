@@ -1,11 +1,11 @@
-// Which of the operator's options may be handed to a tool, and which would break what the agent needs from it.
+// Filters the operator's options for a tool, rejecting those that conflict with how the agent runs it.
 
 import PatroniConfiguration
 
-/// Options of initdb and pg_basebackup after a check (HA-071, CFG-125).
+/// Validated options for initdb and pg_basebackup (HA-071, CFG-125).
 struct ToolOptions {
     var arguments: [String] = []
-    /// Names that were left out.
+    /// The names of the options that were rejected.
     var forbidden: [String] = []
 
     init(_ options: [ToolOption], forbidden names: Set<String>) {
@@ -18,7 +18,7 @@ struct ToolOptions {
         }
     }
 
-    /// Quotes around one single word are the shell's, not part of the value (CFG-047).
+    /// Removes shell quotes from a value that is a single word (CFG-047).
     private static func unquote(_ value: String) -> String {
         guard let words = CommandWords(value), words.arguments.isEmpty else { return value }
         return words.executable
@@ -26,7 +26,8 @@ struct ToolOptions {
 
     static let initdb: Set<String> = ["pgdata", "nosync", "pwfile", "sync-only", "version"]
 
-    /// pg_basebackup's: on 15 and newer `compress` may name the server's side, checked by the caller.
+    /// Returns the forbidden pg_basebackup options. PostgreSQL 15 and later allow `compress` for server-side
+    /// compression, which the caller checks.
     static func baseBackup(version: Int) -> Set<String> {
         var names: Set<String> = [
             "pgdata", "format", "wal-method", "xlog-method", "gzip", "version", "dbname", "host", "port", "username",
@@ -36,7 +37,7 @@ struct ToolOptions {
         return names
     }
 
-    /// pg_rewind's (HA-241).
+    /// The forbidden pg_rewind options (HA-241).
     static let rewind: Set<String> = [
         "target-pgdata", "source-pgdata", "source-server", "write-recovery-conf", "dry-run", "restore-target-wal",
         "config-file", "no-ensure-shutdown", "version", "help",

@@ -1,31 +1,32 @@
-// What a copy or a removal has left behind that ended with its agent, or with its machine.
+// Detects the remains of a clone or removal that was interrupted by a failure of the agent or the host.
 
 import PatroniPlatform
 import SystemPackage
 
-/// Remains of a directory that was to become a database, or to be removed: nothing in it could be started.
+/// A partially cloned or partially removed data directory, from which PostgreSQL cannot start.
 enum UnfinishedCopy {
-    /// Where the control file lies until a removal is complete: without it the directory is no database any more.
+    /// The path to which the control file is moved during a removal. Without its control file, the directory is not a
+    /// valid cluster.
     static let condemned = "global/pg_control.removed"
 
-    /// True when the next copy may replace what is there. Blocking.
+    /// Returns whether the directory is incomplete and unused, so that the next clone may replace it. This call blocks.
     static func isIn(_ data: FilePath) -> Bool { isLeft(in: data) && !isWorkedOn(data) }
 
-    /// A directory is no leftover when a server has ever been started there, nor when it has a control file, unless the copy had
-    /// yet to flush what it wrote.
+    /// A directory is complete if a server has ever started in it. It is also complete if it has a control file, unless
+    /// the base backup had not yet flushed its files.
     private static func isLeft(in data: FilePath) -> Bool {
         func has(_ name: String) -> Bool { FileReading.exists(data.appending(name)) }
         let hasControl = has("global/pg_control")
         if !hasControl, has(condemned) { return true }
-        // Every start of a postmaster writes this one, and no copy brings it along.
+        // Every postmaster start writes `postmaster.opts`, and base backups never include it.
         if has("postmaster.opts") || has("postmaster.pid") { return false }
-        // pg_basebackup gives the manifest its name when all is on the disk.
+        // pg_basebackup gives the manifest its final name only after all files are on disk.
         if hasControl { return has("backup_manifest.tmp") && has("backup_label") }
         return has("backup_label") || FileReading.exists(CopyRecord.path(data)) && hasFiles(data)
     }
 
-    /// A restore outlives the agent that started it, and an operator may run one: a directory into which a process still writes
-    /// is left alone.
+    /// Returns whether another process is using the directory. A restore can outlive the agent that started it, or be
+    /// run by an operator.
     private static func isWorkedOn(_ data: FilePath) -> Bool {
         let places = Set([data, FileReading.realPath(data) ?? data])
         return ProcessTable.all().contains { process in
@@ -44,7 +45,7 @@ enum UnfinishedCopy {
                 places.contains(where: { file.starts(with: $0) }),
                 let information = try? FileReading.text(FilePath("/proc/\(pid)/fdinfo/\(number)"))
             else { continue }
-            // In octal; the last two bits say how it was opened, and zero is for reading.
+            // The flags are octal. The lowest two bits are the access mode, and zero means read-only.
             let flags = information.split(separator: "\n").first { $0.hasPrefix("flags:") }
             if let last = flags?.last?.wholeNumberValue, last & 3 != 0 { return true }
         }

@@ -1,20 +1,21 @@
-// Decides what is done with `pg_dist_node` next, and for how long clients may be kept waiting. Pure: no clock, no SQL.
+// Schedules changes to `pg_dist_node` and limits how long clients are blocked. This code uses no clock and no SQL.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// One change at a time, as Citus locks the table for each.
+/// A queue that applies one change at a time, because Citus locks the table for each change.
 ///
-/// A worker that hands over tells of it three times (``CitusNotice``). The first opens a transaction in which its primary is
-/// hidden, the last one commits: statements that need the worker wait so long, and then go to the new primary (HA-333).
+/// During a switchover, a worker sends three notices (``CitusNotice``). The first opens a transaction that hides the
+/// worker's primary, and the last commits it. Statements that need the worker block until then and are routed to the
+/// new primary (HA-333).
 struct CitusKeeper: Sendable {
     struct Order: Sendable, Hashable {
         let number: Int
         let wanted: CitusTopology
-        /// Nil: the outcome of a regular comparison.
+        /// The notice that caused the update, or nil if the periodic comparison caused it.
         let notice: CitusNotice?
 
-        /// The transaction stays open for the next notice.
+        /// Whether the transaction stays open for the next notice.
         var isPreparation: Bool { notice.map { $0.kind != .afterPromote } ?? false }
         var hidesPrimary: Bool { notice?.kind == .beforeDemote }
         var cooldown: Duration { notice?.cooldown ?? .seconds(10) }
@@ -22,7 +23,7 @@ struct CitusKeeper: Sendable {
 
     struct OpenTransaction: Sendable, Hashable {
         var group: Int
-        /// At this time the transaction is rolled back, and clients get their errors after all.
+        /// The time at which the transaction is rolled back and the blocked clients receive errors.
         var end: Moment
     }
 
@@ -33,20 +34,20 @@ struct CitusKeeper: Sendable {
         case rollBack
     }
 
-    /// One for each group, the oldest first.
+    /// The pending updates, at most one per group, oldest first.
     private(set) var orders: [Order] = []
     private(set) var transaction: OpenTransaction?
     private var noticedAt: [Int: Moment] = [:]
     private var count = 0
 
-    /// Returns the order's number.
+    /// Queues the update for a worker's notice and returns its ID.
     mutating func take(_ notice: CitusNotice, _ wanted: CitusTopology, at now: Moment) -> Int {
         noticedAt[wanted.group] = now
         return add(wanted, notice)
     }
 
-    /// `seen`: when the store was asked. A group is left out if its worker has sent a notice since, or if the change that a
-    /// notice announced is not complete.
+    /// Queues an update for each group. `seen` is the time at which the DCS was read. A group is skipped if its worker
+    /// has sent a notice since then, or if the change announced by a notice is incomplete.
     mutating func compare(_ all: [CitusTopology], seen: Moment) {
         for wanted in all where transaction?.group != wanted.group {
             if let noticed = noticedAt[wanted.group], noticed >= seen { continue }
@@ -66,7 +67,8 @@ struct CitusKeeper: Sendable {
         return count
     }
 
-    /// While a transaction is open only orders for its group are carried out; else the coordinator's order comes first.
+    /// Returns the next step. While a transaction is open, only updates for its group are applied. Otherwise the
+    /// coordinator's update has priority.
     func next(at now: Moment) -> Step {
         if let transaction {
             if let order = orders.first(where: { $0.wanted.group == transaction.group }) { return .change(order) }
@@ -76,13 +78,13 @@ struct CitusKeeper: Sendable {
         return first.map(Step.change) ?? .nothing
     }
 
-    /// The order was carried out, or can't be. `isOpen`: in a transaction that has not ended.
+    /// Removes an update that was applied or has failed. `isOpen` is true if its transaction is still open.
     mutating func ended(_ order: Order, isOpen: Bool, at now: Moment) {
         orders.removeAll { $0.number == order.number }
         transaction =
             isOpen ? OpenTransaction(group: order.wanted.group, end: now + (order.notice?.patience ?? .zero)) : nil
     }
 
-    /// The transaction was rolled back, here or by the server.
+    /// Records that the agent or the server rolled back the transaction.
     mutating func transactionEnded() { transaction = nil }
 }

@@ -1,18 +1,19 @@
-// From the rows that a group has to those that it ought to have. Pure.
+// Computes the changes that bring a group's `pg_dist_node` rows to the desired state. This code has no side effects.
 
 import PatroniClusterModel
 
-/// Citus sets the rules: no two rows have the same address; the primary's row is never removed; and rows come and go only
-/// while all primaries know the same, which is not so in a transaction that has moved a node.
+/// The changes respect three Citus constraints. No two rows can have the same address, and the primary's row is never
+/// removed. Rows can be added or removed only while the metadata of all primaries is in sync, which is not the case in
+/// a transaction that has moved a node.
 enum CitusNodeChanges {
-    /// `isHidden`: the primary gets an address that no server has, so that statements wait for the end of the transaction
-    /// (HA-333). `hasMoved`: the open transaction has already moved a node.
+    /// Returns the changes to apply. If `isHidden` is true, the primary gets an unreachable address, so that statements
+    /// block until the transaction ends (HA-333). `hasMoved` is true if the open transaction has already moved a node.
     static func between(
         _ table: [CitusNodeRow], and wanted: CitusTopology, isHidden: Bool = false, hasMoved: Bool = false
     ) -> [CitusNodeChange] {
         let rows = table.filter { $0.group == wanted.group }.sorted { $0.id < $1.id }
         guard let primary = rows.first(where: \.isPrimary) else {
-            // A primary without a row needs no hiding.
+            // A primary that has no row does not need to be hidden.
             if isHidden { return [] }
             return [.add(wanted.primary, group: wanted.group, isPrimary: true)]
                 + wanted.secondaries.map { .add($0, group: wanted.group, isPrimary: false) }
@@ -37,8 +38,8 @@ enum CitusNodeChanges {
             + missing.map { .add($0, group: wanted.group, isPrimary: false) }
     }
 
-    /// The standby that becomes the primary leaves its row to the old primary, or to a new standby when the old primary is
-    /// gone for good (HA-335).
+    /// Reassigns the row of the promoted standby to the old primary, or to a new standby if the old primary has left
+    /// the group (HA-335).
     private static func swap(
         _ primary: CitusNodeRow, _ promoted: CitusNodeRow, _ missing: inout [Endpoint]
     ) -> [CitusNodeChange] {
@@ -56,7 +57,7 @@ enum CitusNodeChanges {
 extension Endpoint {
     private static let mark = "-demoted"
 
-    /// No host has this name.
+    /// This endpoint with a host name that does not resolve.
     fileprivate var hidden: Endpoint { Endpoint(host: host + Self.mark, port: port) }
     fileprivate var shown: Endpoint {
         host.hasSuffix(Self.mark) ? Endpoint(host: String(host.dropLast(Self.mark.count)), port: port) : self

@@ -1,9 +1,9 @@
-// `pg_dist_node`, the table in which Citus looks up where its nodes are, and the calls that change it (HA-334).
+// Rows of `pg_dist_node`, the Citus table of node addresses, and the function calls that change them (HA-334).
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// A row. Its id and its role never change: nodes that change places change rows.
+/// A row of `pg_dist_node`. Its ID and role never change, so nodes that swap roles also swap rows.
 struct CitusNodeRow: Sendable, Hashable {
     var id: Int
     var group: Int
@@ -24,13 +24,14 @@ extension CitusNodeRow {
     }
 }
 
-/// A call to one of Citus' functions.
+/// A call to a Citus function that changes `pg_dist_node`.
 enum CitusNodeChange: Sendable, Hashable {
     case add(Endpoint, group: Int, isPrimary: Bool)
     case move(id: Int, to: Endpoint)
     case remove(Endpoint)
 
-    /// `cooldown`: how long statements that use the node may go on before Citus ends them.
+    /// Returns the SQL for the change. `cooldown` is how long statements that use the node may run before Citus
+    /// terminates them.
     func statement(cooldown: Duration) -> (sql: String, parameters: [String?]) {
         switch self {
         case .add(let place, let group, let isPrimary):

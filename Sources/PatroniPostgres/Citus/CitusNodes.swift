@@ -1,4 +1,4 @@
-// Keeps `pg_dist_node` right while this server is the coordinator's primary (HA-331 to HA-338).
+// Maintains `pg_dist_node` while this server is the coordinator's primary (HA-331 to HA-338).
 
 import Logging
 import PatroniClusterModel
@@ -6,9 +6,9 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Does what ``CitusKeeper`` says, on a connection of its own.
+/// Applies the updates from ``CitusUpdateQueue`` on a dedicated connection.
 actor CitusNodes: CitusNodeTable {
-    /// Opens a connection to the database that Citus is in.
+    /// Opens a connection to the Citus database.
     typealias Opening = @Sendable (_ deadline: Moment) async throws(SQLError) -> SQLConnection
 
     private let open: Opening
@@ -18,11 +18,12 @@ actor CitusNodes: CitusNodeTable {
     private var connection: SQLConnection?
     private var work: Task<Void, Never>?
     private var alarm: Alarm?
-    /// The callers that wait for an order, by its number.
+    /// The callers that are waiting for an update, keyed by its ID.
     private var waiting: [Int: CheckedContinuation<Void, Never>] = [:]
-    /// Grows when this server stops being the primary: work that began before is void.
+    /// Incremented when this server stops being the primary. The results of work started in an earlier generation are
+    /// ignored.
     private var era = 0
-    /// The last problem: it is logged once, though it comes back with every comparison.
+    /// The most recent error. It is logged only once, although it recurs with every comparison.
     private var complaint = ""
 
     init(time: any TimeSource, logger: Logger, open: @escaping Opening) {
@@ -31,14 +32,14 @@ actor CitusNodes: CitusNodeTable {
         log = logger
     }
 
-    /// The regular comparison with what the store said at `seen`.
+    /// Queues the periodic comparison with the topology that was read from the DCS at `seen`.
     func compare(_ wanted: [CitusTopology], seen: Moment) {
         keeper.compare(wanted, seen: seen)
         goOn()
     }
 
-    /// Returns at once, except for a worker that is about to stop its primary: then it returns when that primary is hidden, and
-    /// clients wait.
+    /// Handles a worker's notice. If the worker is about to stop its primary, this waits until that primary is hidden
+    /// and clients are blocked. Otherwise it returns immediately.
     func take(_ notice: CitusNotice, _ wanted: CitusTopology) async {
         let number = keeper.take(notice, wanted, at: time.now)
         goOn()
@@ -46,7 +47,7 @@ actor CitusNodes: CitusNodeTable {
         await withCheckedContinuation { waiting[number] = $0 }
     }
 
-    /// Another server is the primary from now on, or none (HA-336).
+    /// Discards all pending work because this server is no longer the primary (HA-336).
     func forget() async {
         era += 1
         keeper = CitusKeeper()
@@ -89,7 +90,7 @@ actor CitusNodes: CitusNodeTable {
             isOpen = try await change(order)
             if era == began { complaint = "" }
         } catch {
-            // The server rolls back all changes of a connection that is closed.
+            // Closing the connection makes the server roll back its transaction.
             await disconnect()
             if era == began, "\(error)" != complaint {
                 complaint = "\(error)"
@@ -106,9 +107,9 @@ actor CitusNodes: CitusNodeTable {
         releaseWaiting()
     }
 
-    /// Returns whether a transaction is open afterwards.
+    /// Applies an update and returns whether its transaction is still open.
     private func change(_ order: CitusKeeper.Order) async throws(SQLError) -> Bool {
-        // Citus ends running statements after the cooldown, so no lock takes much longer.
+        // Citus terminates running statements after the cooldown, so a lock wait cannot last much longer.
         let deadline = time.now + order.cooldown + .seconds(10)
         let connection = try await connected(by: deadline)
         let isOpen = keeper.transaction != nil
@@ -131,8 +132,8 @@ actor CitusNodes: CitusNodeTable {
         // The transaction ended with the old connection.
         keeper.transactionEnded()
         let made = try await open(min(deadline, time.now + .seconds(3)))
-        // `pg_dist_node` is compared anew after each failover, so no standby has to confirm its changes. A standby of the
-        // coordinator that is gone, as it is after a failover, must not keep the clients of a worker waiting.
+        // `pg_dist_node` is reconciled after every failover, so its changes need no synchronous standby. A coordinator
+        // standby that is down, as after a failover, must not block the clients of a worker.
         try await made.execute("SET synchronous_commit = local", by: deadline)
         connection = made
         return made
@@ -144,7 +145,7 @@ actor CitusNodes: CitusNodeTable {
         await old?.close()
     }
 
-    /// Resumes the callers whose order is not open any more: done, given up or replaced by a newer one.
+    /// Resumes the callers whose update has been applied, abandoned or superseded.
     private func releaseWaiting() {
         let open = Set(keeper.orders.map(\.number))
         for number in waiting.keys where !open.contains(number) { waiting.removeValue(forKey: number)?.resume() }
@@ -152,12 +153,12 @@ actor CitusNodes: CitusNodeTable {
 }
 
 extension SQLError {
-    /// The server stops, or has become a standby, as in every switchover of the coordinator. The next primary compares
-    /// `pg_dist_node` anew.
+    /// Whether the server is shutting down or has become a replica, as in every switchover of the coordinator. The next
+    /// primary reconciles `pg_dist_node` again.
     var isEndOfPrimary: Bool {
         switch self {
         case .connectionLost, .cancelled, .cannotConnect(.refused, _), .cannotConnect(.startingUp, _): true
-        // read_only_sql_transaction
+        // SQLSTATE 25006 is read_only_sql_transaction.
         case .server(let complaint): complaint.sqlState == "25006"
         case .cannotConnect, .timedOut: false
         }

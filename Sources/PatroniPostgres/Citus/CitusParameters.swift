@@ -1,16 +1,17 @@
-// What Citus wants of PostgreSQL's settings (HA-329).
+// The PostgreSQL parameters that Citus requires (HA-329).
 
 import PatroniConfiguration
 
 extension Parameters {
-    /// `localHost`: where the agent reaches this server; nil: at libpq's default.
+    /// Returns the parameters adjusted for Citus. `localHost` is the host at which the agent reaches this server, or
+    /// nil for libpq's default.
     func suitingCitus(localHost: String?) -> Parameters {
         var result = self
         let libraries = (self["shared_preload_libraries"] ?? "").split(separator: ",").map(\.trimmed)
-        // Citus insists on being the first library.
+        // Citus must be the first preloaded library.
         result["shared_preload_libraries"] =
             (["citus"] + libraries.filter { !$0.isEmpty && $0 != "citus" }).joined(separator: ",")
-        // Two for every connection: a change of several nodes is committed in two phases.
+        // Allow two prepared transactions per connection, because writes to several nodes use two-phase commit.
         if self["max_prepared_transactions"] == "0", let most = self["max_connections"].flatMap({ Int($0) }) {
             result["max_prepared_transactions"] = String(most * 2)
         }

@@ -1,15 +1,15 @@
-// A new group gets its database and the extension in it (HA-330).
+// Creates the Citus database and extension for a new group (HA-330).
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// Runs once in a group's life, on its first primary.
+/// Setup that runs once per group, on its first primary.
 struct CitusSetup: Sendable {
     let citus: CitusSettings
     let settings: PostgresSettings
 
-    /// Nil without Citus.
+    /// Returns nil if Citus is not configured.
     init?(_ settings: PostgresSettings) {
         guard let citus = settings.citus else { return nil }
         (self.citus, self.settings) = (citus, settings)
@@ -34,12 +34,13 @@ struct CitusSetup: Sendable {
         do throws(SQLError) {
             try await connection.execute("CREATE DATABASE \(SQLQuoting.identifier(citus.database))", by: deadline)
         } catch  where error.sqlState == "42P04" {
-            // The operator's own script may have been first.
+            // The operator's script might have created the database already.
         }
         await connection.close()
     }
 
-    /// How nodes log in to each other, and where the coordinator is.
+    /// The statements that create the extension, store the credentials for connections between nodes and set the
+    /// coordinator's address.
     var statements: [(sql: String, parameters: [String?])] {
         var result: [(String, [String?])] = [("CREATE EXTENSION IF NOT EXISTS citus", [])]
         var login = ConnectionString()

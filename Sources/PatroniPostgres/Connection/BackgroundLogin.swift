@@ -1,4 +1,4 @@
-// A login that continues after its caller's deadline, for connections that the agent keeps.
+// A connection attempt that continues after its caller's deadline. The agent uses it for its long-lived connections.
 
 import PatroniPlatform
 import PatroniSupport
@@ -18,7 +18,7 @@ actor BackgroundLogin {
     }
 
     private static let timeout: Duration = .seconds(30)
-    /// An older failure no longer describes the server.
+    /// How long a failed attempt is reported to callers. An older failure might not reflect the server's current state.
     private static let failureLifetime: Duration = .seconds(3)
 
     private let time: any TimeSource

@@ -6,7 +6,7 @@ import Glibc
 import PatroniPlatform
 import PatroniSupport
 
-/// A connection that is opened at once and closed when it breaks, times out or is let go.
+/// A connection that is open from its creation until it fails, times out or is released.
 package actor SQLConnection {
     private nonisolated let executor: ThreadExecutor
     package nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -15,23 +15,23 @@ package actor SQLConnection {
     private nonisolated let wakeUp: WakeUp
     private var handle: LibpqHandle?
     private var prepared: Set<PreparedStatement> = []
-    /// Nil on a replication connection, which accepts no SQL.
+    /// The session's parameters, or nil on a replication connection, which does not accept SQL.
     private var session: SessionParameters?
 
-    /// As `server_version_num`, e.g. 150018; known while connected.
+    /// The server version in `server_version_num` format, such as 150018. It is set when the connection is established.
     package private(set) var serverVersion = 0
-    /// The server process behind this connection.
+    /// The PID of the backend that serves this connection.
     private(set) var backendPID: Int32 = 0
-    /// Which of several hosts it leads to.
+    /// The address of the connected server, which matters if the connection string lists several hosts.
     package private(set) var place: ServerAddress?
 
-    /// Connects. Several hosts and addresses are tried within the one deadline, each for its share of it.
+    /// Opens a connection. If there are several hosts or addresses, the time until the deadline is divided among them.
     package static func open(
         _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> SQLConnection {
         let connection = try SQLConnection(time)
-        // libpq looks names up before it begins, and waits for that as long as the resolver takes. A little later than its
-        // own deadline the attempt is left alone on its thread; a connection that still comes about is closed.
+        // libpq resolves host names synchronously and without a timeout. Shortly after the deadline, the attempt is
+        // therefore abandoned on its thread. If it connects later, the connection is closed.
         let result = await abandoning(by: deadline + .milliseconds(200), time: time) {
             () -> Result<Void, SQLError> in
             do throws(SQLError) { return .success(try await connection.connect(parameters, by: deadline)) } catch {
@@ -43,14 +43,14 @@ package actor SQLConnection {
         return connection
     }
 
-    /// Runs one statement on a connection of its own, which is closed afterwards.
+    /// Opens a connection, runs one statement and closes the connection.
     @discardableResult
     package static func ask(
         _ server: ConnectionString, _ sql: String, _ parameters: [String?] = [], by deadline: Moment,
         time: any TimeSource
     ) async throws(SQLError) -> [SQLRow] {
         let connection = try await open(server, by: deadline, time: time)
-        // After an error the connection closes as it is let go.
+        // If the query throws, releasing the connection closes it.
         let rows = try await connection.query(sql, parameters, by: deadline)
         await connection.close()
         return rows
@@ -65,7 +65,7 @@ package actor SQLConnection {
         self.time = time
     }
 
-    /// False once the connection has been closed, here or by the server. Sends nothing, but reads what has arrived.
+    /// Whether the connection is still open on both sides. The check sends nothing but consumes pending input.
     package var isOpen: Bool {
         if let handle, !handle.isStillOpen { self.handle = nil }
         return handle != nil
@@ -73,14 +73,14 @@ package actor SQLConnection {
 
     package func close() { handle = nil }
 
-    /// Runs one statement with parameters `$1` and so on; all values travel as text.
+    /// Runs one statement with the parameters `$1`, `$2` and so on. All values are transferred in text format.
     package nonisolated func query(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
         try await cancellable { connection throws(SQLError) in try connection.run(sql, parameters, deadline) }
     }
 
-    /// Runs a query that reads settings. It sees their configured values instead of the ``SessionParameters``.
+    /// Runs a query that reads settings. The query sees their configured values instead of the ``SessionParameters``.
     package nonisolated func queryConfigured(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
@@ -98,7 +98,7 @@ package actor SQLConnection {
         }
     }
 
-    /// Runs a statement that is planned only once in a connection's life: for what is asked over and over.
+    /// Runs a frequently used statement, which is prepared once per connection.
     package nonisolated func query(
         _ statement: PreparedStatement, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
@@ -112,14 +112,14 @@ package actor SQLConnection {
         }
     }
 
-    /// Runs a script of one or more statements, or a replication command; the rows of the last one are returned.
+    /// Runs one or more statements or a replication command, and returns the rows of the last one.
     @discardableResult
     package nonisolated func execute(_ script: String, by deadline: Moment) async throws(SQLError) -> [SQLRow] {
         try await cancellable { connection throws(SQLError) in try connection.run(script: script, deadline) }
     }
 
-    /// Runs a command that begins a stream, and takes no more of it than its beginning: throws what the server says
-    /// instead of sending. Afterwards the connection is closed.
+    /// Runs a command that starts a replication stream, reads only the start of the stream and closes the connection.
+    /// Throws the server's error if the server sends one instead of data.
     nonisolated func tryStream(_ command: String, for patience: Duration, by deadline: Moment) async throws(SQLError) {
         try await cancellable { connection throws(SQLError) in
             try connection.beginStream(command, patience, deadline)
@@ -159,7 +159,7 @@ package actor SQLConnection {
         prepared.insert(statement)
     }
 
-    /// Runs the work on the connection's thread, and wakes that from its poll when the caller's task is cancelled.
+    /// Runs `work` on the connection's thread, and interrupts its poll if the caller's task is cancelled.
     private nonisolated func cancellable<Value: Sendable>(
         _ work: @Sendable (isolated SQLConnection) throws(SQLError) -> Value
     ) async throws(SQLError) -> Value {
@@ -171,8 +171,8 @@ package actor SQLConnection {
         return try result.get()
     }
 
-    /// A method of the actor, not a closure: a closure handed to the cancellation handler can run on the cooperative pool,
-    /// isolated or not, and block it.
+    /// This must be an actor method, because a closure passed to the cancellation handler can run on the cooperative
+    /// pool and block it, even if the closure is isolated.
     private func onThread<Value: Sendable>(
         _ work: @Sendable (isolated SQLConnection) throws(SQLError) -> Value
     ) async -> Result<Value, SQLError> {
@@ -214,18 +214,18 @@ extension SQLConnection {
     }
 }
 
-// MARK: waiting
+// MARK: Polling
 
 extension SQLConnection {
     private enum Readiness { case ready, timedOut, cancelled }
 
-    /// Waits for the socket, the deadline or a cancellation; never longer.
+    /// Waits until the socket is ready, the deadline passes or the task is cancelled.
     private func wait(_ socket: Int32, _ events: Int32, _ deadline: Moment, mayCancel: Bool = true) -> Readiness {
         var sockets = [pollfd(fd: socket, events: Int16(events), revents: 0)]
         return wait(&sockets, deadline, mayCancel: mayCancel)
     }
 
-    /// The same for any of several; what came is noted in each.
+    /// Waits for any of several sockets, and sets `revents` in each.
     private func wait(_ sockets: inout [pollfd], _ deadline: Moment, mayCancel: Bool = true) -> Readiness {
         sockets.append(pollfd(fd: mayCancel ? wakeUp.descriptor : -1, events: Int16(POLLIN), revents: 0))
         defer { sockets.removeLast() }
@@ -233,7 +233,8 @@ extension SQLConnection {
             if mayCancel, Task.isCancelled { return .cancelled }
             let left = (deadline - time.now).inNanoseconds
             if left <= 0 { return .timedOut }
-            // Rounded up, so that the loop doesn't spin through the last millisecond; a minute at most at a time.
+            // The timeout is rounded up so that the loop does not spin during the last millisecond, and is capped at
+            // one minute.
             let count = poll(&sockets, nfds_t(sockets.count), Int32(min(60_000, left / 1_000_000 + 1)))
             if count <= 0 { continue }
             if sockets.dropLast().contains(where: { $0.revents != 0 }) { return .ready }
@@ -262,13 +263,13 @@ extension SQLConnection {
         self.handle = handle
     }
 
-    /// Sends one request and reads all of its answer.
+    /// Sends one request and reads the complete response.
     fileprivate func exchange(
         _ what: String, _ deadline: Moment, _ send: (OpaquePointer) -> Int32
     ) throws(SQLError) -> [SQLRow] {
         guard isOpen, let handle else { throw .wasClosed }
         if Task.isCancelled { throw .cancelled }
-        // The request may have been queued behind another statement; the connection is still good.
+        // The deadline can pass while the request is queued behind another statement. The connection remains usable.
         if time.now >= deadline { throw .timedOut(Self.shortened(what)) }
         do throws(SQLError) {
             guard send(handle.pg) == 1 else { throw .connectionLost(handle.message) }
@@ -307,7 +308,7 @@ extension SQLConnection {
                         ? .connectionLost("the server did not react to a cancellation")
                         : .timedOut(Self.shortened(what))
                 case .cancelled:
-                    // The server has a second to confirm; after that the connection is given up.
+                    // The server has one second to confirm the cancellation before the connection is closed.
                     handle.cancel()
                     wasCancelled = true
                     deadline = min(deadline, time.now + .seconds(1))
@@ -350,7 +351,7 @@ extension SQLConnection {
                     count = PQgetCopyData(handle.pg, &bytes, 1)
                 }
                 if let bytes { PQfreemem(bytes) }
-                // Data means that the stream flows. Otherwise it has ended, and the next result says why.
+                // If data arrived, the stream works. Otherwise it has ended, and the next result contains the reason.
                 if count > 0 { return }
                 end = deadline
                 continue
@@ -368,7 +369,7 @@ extension SQLConnection {
         return words.count > 80 ? words.prefix(77) + "..." : words
     }
 
-    /// The parameters as an array of C strings, which live until `body` returns.
+    /// Calls `body` with the strings as an array of C strings, which are valid until `body` returns.
     fileprivate static func withTexts<Result>(
         _ texts: [String?], _ body: (UnsafePointer<UnsafePointer<CChar>?>?) -> Result
     ) -> Result {

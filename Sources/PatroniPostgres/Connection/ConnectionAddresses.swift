@@ -1,10 +1,11 @@
-// Where the agent's own connections go: the local server, and other members' servers for replication commands.
+// Connection strings for the agent's connections to the local server, and for replication commands on other members'
+// servers.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// What a connection is for; shows in pg_stat_activity (HA-318).
+/// The purpose of a connection, shown as `application_name` in pg_stat_activity (HA-318).
 package enum ConnectionPurpose: String, Sendable, Hashable {
     case heartbeat = "Patroni heartbeat"
     case restAPI = "Patroni restapi"
@@ -13,7 +14,7 @@ package enum ConnectionPurpose: String, Sendable, Hashable {
 }
 
 extension PostgresSettings {
-    /// How the agent reaches its own server as the superuser (CFG-111, HA-318).
+    /// Returns the agent's superuser connection to the local server (CFG-111, HA-318).
     package func localConnection(_ purpose: ConnectionPurpose, statementTimeout: Bool = true) -> ConnectionString {
         var connection = localAddress(usesUnixSocket: usesUnixSocket)
         add(superuser, to: &connection)
@@ -21,17 +22,18 @@ extension PostgresSettings {
         connection["application_name"] = purpose.rawValue
         connection["connect_timeout"] = "3"
         var options = ["search_path=pg_catalog", "role=none"]
-        // CHECKPOINT and moving a slot take as long as they take (HA-403).
+        // CHECKPOINT and advancing a slot run without a statement timeout (HA-403).
         options.append(statementTimeout ? "statement_timeout=2000" : "statement_timeout=0")
         if purpose == .restAPI { options.append("pg_stat_statements.track=none") }
         connection["options"] = options.map { "-c \($0)" }.joined(separator: " ")
         return connection
     }
 
-    /// The connection of the HA loop, for checks that run outside the agent.
+    /// The HA loop's connection string, for checks that run outside the agent.
     package var agentConnection: ConnectionString { localConnection(.patroni) }
 
-    /// To the coordinator's list of nodes. Its transactions wait for workers that change over.
+    /// Returns the connection for updating the coordinator's `pg_dist_node`. Its transactions stay open during a
+    /// worker's switchover.
     func citusConnection(to database: String) -> ConnectionString {
         var connection = localConnection(.citus, statementTimeout: false)
         connection["dbname"] = database
@@ -39,8 +41,8 @@ extension PostgresSettings {
         return connection
     }
 
-    /// A replication connection to the agent's own server (CFG-112).
-    /// Superusers may replicate as well, where pg_hba.conf allows it.
+    /// Returns a replication connection to the local server (CFG-112). The superuser can also replicate if pg_hba.conf
+    /// allows it.
     func localReplicationConnection(asSuperuser: Bool = false) -> ConnectionString {
         replicationConnection(
             localAddress(usesUnixSocket: usesUnixSocketForReplication), as: asSuperuser ? superuser : replication)
@@ -51,7 +53,7 @@ extension PostgresSettings {
         replicationConnection(to: ServerAddress(endpoint))
     }
 
-    /// A replication connection to another server; of several hosts to the primary among them.
+    /// Returns a replication connection to another server. If the address lists several hosts, the primary is selected.
     package func replicationConnection(to server: ServerAddress) -> ConnectionString {
         var address = ConnectionString()
         address["host"] = server.host
@@ -69,11 +71,12 @@ extension PostgresSettings {
         return connection
     }
 
-    /// Host and port of the local server. `localhost` is preferred when it listens there.
+    /// Returns the host and port of the local server. `localhost` is preferred if the server listens on it.
     package func localAddress(usesUnixSocket: Bool) -> ConnectionString {
         var connection: ConnectionString = ["port": String(port)]
         guard usesUnixSocket, let directories = parameters["unix_socket_directories"]?.string else {
-            // Without the GUC libpq's own default directory is the server's as well: no host at all.
+            // If `unix_socket_directories` is not set, libpq and the server use the same default directory, so the host
+            // is omitted.
             if !usesUnixSocket { connection["host"] = localTCPHost }
             return connection
         }

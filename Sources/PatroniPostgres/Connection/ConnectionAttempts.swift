@@ -1,11 +1,11 @@
-// The addresses behind a connection string, one attempt for each. libpq knows a deadline only where it waits itself: polled,
-// as it is here, it stays at a silent address and never asks those behind it.
+// Splits a connection string into one attempt per address. libpq applies `connect_timeout` only in blocking mode. In
+// polling mode, it waits indefinitely for an unresponsive address and never tries the next.
 
 import PatroniPlatform
 
 extension ConnectionString {
-    /// One string for each address, in order. A string that only libpq can interpret stays whole: sockets, services,
-    /// mistakes. Blocking: names are looked up.
+    /// Returns one connection string per address, in order. A string that only libpq can interpret (a socket, a service
+    /// or an invalid value) is not split. This call blocks while it resolves host names.
     func attempts() -> [ConnectionString] {
         guard let hosts = parts("host"), parameters["hostaddr"] == nil else { return [self] }
         let ports = parts("port") ?? []
@@ -17,7 +17,8 @@ extension ConnectionString {
             return one.byAddress(host)
         }
         guard attempts.count > 1, parameters["target_session_attrs"] == "prefer-standby" else { return attempts }
-        // Each attempt knows only its own server: a primary will do when no address leads to a standby.
+        // Each attempt covers only one server, so all addresses are tried for a standby first, and then again for any
+        // server.
         return ["standby", "any"].flatMap { wish in
             attempts.map { attempt in
                 var one = attempt
@@ -37,7 +38,7 @@ extension ConnectionString {
         if addresses.isEmpty || addresses == [host] { return [self] }
         return addresses.map { address in
             var one = self
-            // The name stays beside the address: certificates and passfiles speak of names.
+            // `host` is kept in addition to `hostaddr`, because certificates and passfiles match on the host name.
             one["hostaddr"] = address
             return one
         }

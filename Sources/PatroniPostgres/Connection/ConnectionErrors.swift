@@ -1,25 +1,26 @@
-// What can go wrong with SQL, as far as the rules distinguish it.
+// SQL and connection errors, classified as far as the decision rules require.
 
-/// A query or connection that failed.
+/// The failure of a query or a connection attempt.
 package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     case cannotConnect(ConnectFailure, message: String)
-    /// The server refused the statement; the connection is still good.
+    /// The server rejected the statement. The connection remains usable.
     case server(ServerComplaint)
-    /// No answer by the deadline: the server may hang. The connection has been closed, and the server was asked to
-    /// cancel the statement.
+    /// The server did not respond by the deadline and might be hung. A cancel request was sent and the connection was
+    /// closed.
     case timedOut(String)
-    /// The connection broke before the answer was complete. Whether the statement took effect is unknown.
+    /// The connection failed before the response was complete. It is unknown whether the statement took effect.
     case connectionLost(String)
     case cancelled
 
     package enum ConnectFailure: Sendable, Hashable {
-        /// No server listens there.
+        /// No server is listening at the address.
         case refused
-        /// Starting up, in recovery without hot standby, or shutting down (57P03, 57P01, 57P02).
+        /// The server is starting up, in recovery without hot standby, or shutting down (57P03, 57P01, 57P02).
         case startingUp
         case authentication
         case tooManyConnections
-        /// PostgreSQL answered, and refused for another reason: a database that is gone, a library that can't be loaded.
+        /// PostgreSQL rejected the connection for another reason, such as a missing database or a library that cannot
+        /// be loaded.
         case denied(sqlState: String)
         case timedOut
         case other
@@ -44,13 +45,13 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// The five-character code, when the server gave one.
+    /// The five-character SQLSTATE, if the server returned one.
     package var sqlState: String? { if case .server(let complaint) = self { complaint.sqlState } else { nil } }
 
-    /// Nothing was sent, so the statement may be repeated on another connection.
+    /// The connection was already closed. Nothing was sent, so the statement can be retried on another connection.
     static let wasClosed = SQLError.connectionLost("it is closed")
 
-    /// The connection can't be used any more.
+    /// Whether the connection is unusable after this error.
     package var isConnectionGone: Bool {
         switch self {
         case .cannotConnect, .timedOut, .connectionLost: true
@@ -59,7 +60,7 @@ package enum SQLError: Error, Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// An error message of the server.
+/// An error reported by the PostgreSQL server.
 package struct ServerComplaint: Sendable, Hashable, CustomStringConvertible {
     var sqlState: String
     var message: String

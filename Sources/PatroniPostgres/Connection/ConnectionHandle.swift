@@ -1,10 +1,10 @@
-// libpq's connection object: its lifetime, its messages, its way to cancel.
+// Wraps libpq's connection object and provides its error messages and query cancellation.
 
 import CLibpq
 import Glibc
 import PatroniPlatform
 
-/// Owns a `PGconn`; letting go of it closes the socket without a word to the server that could block.
+/// Owns a `PGconn`. Releasing the handle closes the socket without any blocking exchange with the server.
 final class LibpqHandle {
     let pg: OpaquePointer
 
@@ -12,7 +12,7 @@ final class LibpqHandle {
 
     deinit { PQfinish(pg) }
 
-    /// Begins to connect without waiting.
+    /// Starts a non-blocking connection attempt.
     static func start(_ parameters: ConnectionString) -> LibpqHandle? {
         let pairs = parameters.parameters.filter { knownKeywords.isEmpty || knownKeywords.contains($0.key) }
             .sorted { $0.key < $1.key }
@@ -23,7 +23,7 @@ final class LibpqHandle {
             keys.map { $0.map { UnsafePointer($0) } }, values.map { $0.map { UnsafePointer($0) } }
         )
         guard let pg = PQconnectStartParams(keyPointers, valuePointers, 0) else { return nil }
-        // Notices would go to standard error, past the agent's log.
+        // By default, libpq writes notices to standard error, bypassing the agent's log.
         PQsetNoticeReceiver(pg, { _, _ in }, nil)
         return LibpqHandle(pg)
     }
@@ -38,8 +38,8 @@ final class LibpqHandle {
         return handle
     }
 
-    /// The keywords that this libpq knows: an older one refuses all others. Without those a connection still reaches the
-    /// same server. Empty: libpq doesn't tell.
+    /// The keywords that the installed libpq supports, or an empty set if they are unavailable. An older libpq rejects
+    /// unknown keywords, and omitting them does not change which server is reached.
     private static let knownKeywords: Set<String> = {
         guard let options = PQconndefaults() else { return [] }
         defer { PQconninfoFree(options) }
@@ -51,7 +51,8 @@ final class LibpqHandle {
         return names
     }()
 
-    /// Reads what has arrived between statements: notices, or the server's farewell and the end of the stream.
+    /// Whether the connection is still open after consuming the input that arrived between statements, such as notices
+    /// or a termination message followed by EOF.
     var isStillOpen: Bool {
         for _ in 0..<100 where PQstatus(pg) == CONNECTION_OK {
             var socket = pollfd(fd: PQsocket(pg), events: Int16(POLLIN), revents: 0)
@@ -64,7 +65,7 @@ final class LibpqHandle {
     /// The last error message as libpq formats it, with its line breaks.
     var verbatimMessage: String { PQerrorMessage(pg).map { String(cString: $0) } ?? "" }
 
-    /// The last message in one line.
+    /// libpq's most recent error message as a single line.
     var message: String {
         let lines = verbatimMessage.split(whereSeparator: \.isNewline).map(\.trimmed)
         return lines.isEmpty ? "no reason given" : lines.joined(separator: "; ")
@@ -81,7 +82,7 @@ final class LibpqHandle {
         return ServerAddress(host: String(cString: host), port: String(cString: port))
     }
 
-    /// Why connecting failed. With verbose messages the server's SQLSTATE stands in front of its text.
+    /// The error of a failed connection attempt. In verbose mode, the SQLSTATE precedes the server's message.
     var connectError: SQLError {
         let text = message
         if let (state, shown) = Self.sqlState(in: text) {
@@ -94,7 +95,7 @@ final class LibpqHandle {
         return .cannotConnect(hints.first { text.contains($0.0) }?.1 ?? .other, message: text)
     }
 
-    /// Finds `FATAL:  57P03: text` and takes code and source location out of it.
+    /// Parses `FATAL:  57P03: text` and returns the SQLSTATE, and the message without the code and source location.
     static func sqlState(in message: String) -> (state: String, message: String)? {
         let words = message.split(separator: " ", omittingEmptySubsequences: true)
         guard
@@ -113,10 +114,10 @@ final class LibpqHandle {
 
     func error(_ result: OpaquePointer) -> SQLError {
         func field(_ code: Int32) -> String? { PQresultErrorField(result, code).map { String(cString: $0) } }
-        // libpq makes results without a code when the connection breaks.
+        // If the connection fails, libpq generates a result that has no SQLSTATE.
         guard let state = field(Int32(UInt8(ascii: "C"))) else { return .connectionLost(message) }
         let text = field(Int32(UInt8(ascii: "M"))) ?? message
-        // After these the server closes the connection: shutdown, crash, database dropped, recovery conflict.
+        // The server closes the connection after these errors: shutdown, crash, dropped database or recovery conflict.
         if ["57P01", "57P02", "57P03", "57P04", "57P05"].contains(state) { return .connectionLost(text) }
         return .server(
             ServerComplaint(
@@ -124,11 +125,11 @@ final class LibpqHandle {
                 hint: field(Int32(UInt8(ascii: "H")))))
     }
 
-    /// Asks the server to drop the running statement, on a thread that may wait: PQcancel connects and
-    /// reads without a deadline, and a stopped server never answers it.
+    /// Sends a cancel request for the running statement from a separate thread. PQcancel has no timeout and blocks
+    /// indefinitely if the server is suspended.
     func cancel() {
         guard let request = PQgetCancel(pg) else { return }
-        // The pointer belongs to that thread alone from here on.
+        // Ownership of the pointer passes to the new thread.
         let address = UInt(bitPattern: request)
         let code = OwnThread.start(name: "sql cancel", stackBytes: 256 * 1024) {
             guard let request = OpaquePointer(bitPattern: address) else { return }

@@ -1,11 +1,11 @@
-// Connecting to the first of several addresses that accepts. Each gets its turn, also behind one that doesn't answer, and
-// addresses that were asked before may still answer.
+// Connects to whichever of several addresses accepts first. Attempts are staggered, so an unresponsive address does not
+// block later ones, and earlier attempts can still succeed.
 
 import CLibpq
 import Glibc
 import PatroniSupport
 
-/// Attempts under way. The connection's actor waits for their sockets.
+/// The connection attempts in progress. The connection's actor polls their sockets.
 struct ConnectionRace {
     private struct Runner {
         var handle: LibpqHandle
@@ -20,18 +20,20 @@ struct ConnectionRace {
     private var waiting: ArraySlice<ConnectionString>
     private var running: [Runner] = []
     private var failures: [SQLError] = []
-    /// When the next address has its turn, whatever the earlier ones do.
+    /// The time at which the next attempt starts, even if earlier attempts are still in progress.
     private var nextTurn = Moment(nanoseconds: 0)
 
     init(_ attempts: [ConnectionString]) { waiting = attempts[...] }
 
     var sockets: [pollfd] { running.map(\.socket) }
 
-    /// Asks the addresses whose turn it is. Returns until when to wait for an answer; throws when all have refused.
+    /// Starts the attempts that are due and returns how long to wait for a response. Throws if all attempts have
+    /// failed.
     mutating func proceed(at now: Moment, by deadline: Moment) throws(SQLError) -> Moment {
         while running.isEmpty || now >= nextTurn, let next = waiting.popFirst() {
             guard let handle = LibpqHandle.start(next) else { throw .cannotConnect(.other, message: "out of memory") }
-            // Puts the SQLSTATE into the message, the only way to learn it before the connection stands.
+            // Verbose mode adds the SQLSTATE to the message, which is the only way to obtain it before the connection
+            // is established.
             PQsetErrorVerbosity(handle.pg, PQERRORS_VERBOSE)
             if PQstatus(handle.pg) == CONNECTION_BAD {
                 failures.append(handle.connectError)
@@ -46,7 +48,7 @@ struct ConnectionRace {
         return waiting.isEmpty ? deadline : min(deadline, nextTurn)
     }
 
-    /// Advances the attempts whose socket is ready. Returns the first that is connected.
+    /// Advances the attempts whose socket is ready, and returns the first that has connected.
     mutating func advance(_ sockets: [pollfd]) -> LibpqHandle? {
         var left: [Runner] = []
         for (var runner, socket) in zip(running, sockets) {
@@ -62,7 +64,7 @@ struct ConnectionRace {
         return nil
     }
 
-    /// The error at the deadline, with the addresses that have not answered.
+    /// The error to throw at the deadline. It includes the addresses that have not responded.
     var silence: SQLError {
         var all = self
         all.failures += running.map {
@@ -71,7 +73,8 @@ struct ConnectionRace {
         return all.failure
     }
 
-    /// All failures in one, of the kind that tells most: an address that refuses a login has a server.
+    /// All failures combined into one error of the most informative kind. For example, a rejected login proves that a
+    /// server is running.
     private var failure: SQLError {
         var kind = SQLError.ConnectFailure.other
         var messages: [String] = []

@@ -1,20 +1,21 @@
-// Replication commands: a server's identity, and how its timelines came about.
+// Replication commands that return a server's identity and timeline history.
 
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 
-/// A server's answer to IDENTIFY_SYSTEM.
+/// The result of IDENTIFY_SYSTEM.
 package struct SystemIdentity: Sendable, Hashable {
     var systemIdentifier: SystemIdentifier
-    /// Of a primary the timeline that it writes, of a standby the one that it replays.
+    /// The timeline that a primary is writing or a replica is replaying.
     package var timeline: Timeline
     var position: LSN
 }
 
-/// Asks over a replication connection that is closed again at once, so that it takes up no walsender for long.
+/// Runs commands on short-lived replication connections, so that they occupy a WAL sender only briefly.
 package enum ReplicationCommands {
-    /// IDENTIFY_SYSTEM; `parameters` come from ``PostgresSettings``'s replication connections.
+    /// Runs IDENTIFY_SYSTEM on a new connection. `parameters` is a replication connection string from
+    /// ``PostgresSettings``.
     package static func identify(
         _ parameters: ConnectionString, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> SystemIdentity {
@@ -22,7 +23,7 @@ package enum ReplicationCommands {
         return try await identify(connection, by: deadline)
     }
 
-    /// IDENTIFY_SYSTEM on a replication connection that is open.
+    /// Runs IDENTIFY_SYSTEM on an open replication connection.
     package static func identify(
         _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> SystemIdentity {
@@ -33,7 +34,7 @@ package enum ReplicationCommands {
         return SystemIdentity(systemIdentifier: identifier, timeline: timeline, position: position)
     }
 
-    /// The text of a timeline's history file, on a replication connection that is open.
+    /// Fetches the contents of a timeline history file on an open replication connection.
     package static func timelineHistory(
         _ timeline: Timeline, on connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> String {

@@ -1,4 +1,4 @@
-// What a query returned, as text with a few typed readings.
+// A query result row in text format, with typed accessors.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -9,17 +9,17 @@ package struct SQLRow: Sendable, Hashable {
     package let columns: [String]
     package let values: [String?]
 
-    /// Nil for SQL's null, and when there is no such column.
+    /// The value at `index`, or nil if it is NULL or the column does not exist.
     package subscript(index: Int) -> String? { values.indices.contains(index) ? values[index] : nil }
 
-    /// Nil for SQL's null, and when there is no such column.
+    /// The value in the named column, or nil if it is NULL or the column does not exist.
     package subscript(name: String) -> String? { columns.firstIndex(of: name).flatMap { values[$0] } }
 
     package func int(_ name: String) -> Int64? { self[name].flatMap { Int64($0) } }
     package func lsn(_ name: String) -> LSN? { self[name].flatMap { LSN($0) } }
     package func bool(_ name: String) -> Bool { self[name] == "t" }
 
-    /// Reads a column made by `encode(…, 'hex')`; nil when it holds something else.
+    /// Decodes a column produced by `encode(…, 'hex')`. Returns nil if the value is not hexadecimal.
     func bytes(_ name: String) -> [UInt8]? {
         guard let digits = self[name]?.map(\.hexDigitValue), digits.count.isMultiple(of: 2) else { return nil }
         var bytes: [UInt8] = []
@@ -30,10 +30,10 @@ package struct SQLRow: Sendable, Hashable {
         return bytes
     }
 
-    /// Reads a column made by ``epoch(_:)``.
+    /// Decodes a column produced by ``epoch(_:)``.
     package func time(_ name: String) -> WallTime? { int(name).map { WallTime(microseconds: $0) } }
 
-    /// The SQL that turns a timestamptz into microseconds since 1970, free of time zones and date styles.
+    /// Returns SQL that converts a timestamptz to microseconds since 1970, independent of the time zone and date style.
     package static func epoch(_ expression: String) -> String {
         "(pg_catalog.date_part('epoch', \(expression)) * 1000000)::bigint"
     }

@@ -1,14 +1,15 @@
-// Connection strings as people type them for psql: with URLs, and with libpq's own words when something is wrong.
+// Parses connection strings as psql accepts them, including URIs, and reports libpq's error messages.
 
 import CLibpq
 
-/// Why a text is no connection string.
+/// The reason why a connection string is invalid.
 package struct ConnectionStringError: Error, Sendable, Hashable, CustomStringConvertible {
     package let description: String
 }
 
 extension ConnectionString {
-    /// `key=value key='value'` or `postgresql://…`. What it doesn't say is left to `PGHOST` and the other variables.
+    /// Parses `key=value key='value'` or `postgresql://…`. Omitted parameters default to `PGHOST` and the other
+    /// environment variables.
     package init(typed text: String) throws(ConnectionStringError) {
         self.init()
         var complaint: UnsafeMutablePointer<CChar>?

@@ -2,7 +2,7 @@
 
 import PatroniSupport
 
-/// Connection parameters by libpq's names.
+/// Connection parameters, keyed by libpq keyword.
 package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, ExpressibleByDictionaryLiteral {
     package var parameters: [String: String]
 
@@ -16,28 +16,28 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
         set { parameters[name] = newValue }
     }
 
-    /// Patroni writes the keywords in this order; anything else follows by name.
+    /// The order in which Patroni writes keywords. Other keywords follow in alphabetical order.
     private static let order = [
         "dbname", "user", "passfile", "password", "host", "port", "sslmode", "sslcompression", "sslcert", "sslkey",
         "sslpassword", "sslrootcert", "sslcrl", "sslcrldir", "application_name", "krbsrvname", "gssencmode",
         "channel_binding", "target_session_attrs", "sslnegotiation",
     ]
 
-    /// `key=value key=value`, values escaped; readable by libpq and by Patroni.
+    /// The parameters as `key=value key=value` with escaped values, which both libpq and Patroni can parse.
     package var text: String {
         let known = Self.order.filter { parameters[$0] != nil }
         let others = parameters.keys.filter { !Self.order.contains($0) }.sorted()
         return (known + others).map { "\($0)=\(Self.escape(parameters[$0] ?? ""))" }.joined(separator: " ")
     }
 
-    /// As ``text``, but no password: for logs.
+    /// The same as ``text`` but with passwords masked, for logging.
     package var description: String {
         var shown = self
         for secret in ["password", "sslpassword"] where shown[secret] != nil { shown[secret] = "***" }
         return shown.text
     }
 
-    /// A value as it stands behind `key=`.
+    /// Escapes a value for use after `key=`.
     package static func escape(_ value: String) -> String {
         if value.isEmpty { return "''" }
         var escaped = ""
@@ -48,7 +48,7 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
         return escaped
     }
 
-    /// Reads `key=value key='value'`; nil when it is malformed. Also reads back ``text``.
+    /// Parses `key=value key='value'`, including the output of ``text``. Returns nil if the string is malformed.
     package init?(_ text: String) {
         parameters = [:]
         var rest = text.unicodeScalars[...]
@@ -86,6 +86,6 @@ package struct ConnectionString: Sendable, Hashable, CustomStringConvertible, Ex
 }
 
 extension StringProtocol {
-    /// Without white space at both ends.
+    /// The string without leading and trailing whitespace.
     package var trimmed: String { String(drop(while: \.isWhitespace).dropLast(while: \.isWhitespace)) }
 }

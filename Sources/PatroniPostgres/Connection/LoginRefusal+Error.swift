@@ -1,13 +1,14 @@
-// Which failed logins are an answer of PostgreSQL.
+// Identifies the connection errors that mean that PostgreSQL rejected the login.
 
 import PatroniClusterModel
 
 extension LoginRefusal {
-    /// Nil: PostgreSQL has not answered, or its answer is about the server itself.
+    /// Returns nil if PostgreSQL did not respond, or if the error concerns the state of the server rather than the
+    /// login.
     package init?(_ error: SQLError) {
         guard case .cannotConnect(let failure, let message) = error else { return nil }
         switch failure {
-        // The file's name is in the message whatever its language.
+        // The message contains the file name in every locale.
         case .authentication: self.init(message.contains("pg_hba.conf") ? .access : .login, message)
         case .tooManyConnections: self.init(.connections, message)
         case .refused: self.init(.address, message)
@@ -16,6 +17,6 @@ extension LoginRefusal {
         }
     }
 
-    /// The server can't read its own files any more, so it refuses every login.
+    /// Returns whether the SQLSTATE means that the server cannot read its own files and therefore rejects every login.
     private static func isBroken(_ sqlState: String) -> Bool { ["58030", "XX001", "XX002"].contains(sqlState) }
 }

@@ -1,6 +1,6 @@
 // A statement that is executed often enough to be planned in advance.
 
-/// A statement with a name, planned once in each connection.
+/// A named statement that is prepared once per connection.
 package struct PreparedStatement: Sendable, Hashable {
     package var name: String
     package var sql: String

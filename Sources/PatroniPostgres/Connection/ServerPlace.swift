@@ -1,19 +1,22 @@
-// Where a running server is reached. The settings may name another place already, which counts from the next start on.
+// The addresses of a running server. They can differ from the configured addresses, which take effect at the next
+// start.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// What only a start can change about how a server is reached, by its agent and by others (CFG-283).
+/// The settings that determine how the agent and other clients reach the server, and that change only at a start
+/// (CFG-283).
 package struct ServerPlace: Sendable, Hashable {
     package var listenAddresses: String
     package var port: Int
     var socketDirectories: String?
-    /// Where others reach the server; stands in the member's `conn_url`.
+    /// The address at which other hosts reach the server, as published in the member's `conn_url`.
     package var connectAddress: Endpoint
 
-    /// True when the server itself would have to move; another address for the others alone counts at once.
+    /// Returns whether the server's listening sockets differ. A change to `connectAddress` alone takes effect
+    /// immediately.
     func isElsewhere(than other: ServerPlace) -> Bool {
         (listenAddresses, port) != (other.listenAddresses, other.port) || socketDirectories != other.socketDirectories
     }
@@ -36,8 +39,8 @@ extension PostgresSettings {
 }
 
 extension Postmaster {
-    /// Where the server listens by its own account, when that is not what `wanted` says: it may have been started
-    /// before the settings were changed, and by an agent that is gone.
+    /// Returns the listen settings in `postmaster.pid` if they differ from `wanted`. An earlier agent might have
+    /// started the server before the settings were changed.
     package func place(unlike wanted: ServerPlace, by deadline: Moment) async -> ServerPlace? {
         await file(by: deadline)?.place(unlike: wanted)
     }
@@ -48,7 +51,8 @@ extension PostmasterFile {
         var place = wanted
         if let port, port != wanted.port {
             place.port = port
-            // When others use another port than the server's own, only the configuration knows which.
+            // If clients use a different port than the server listens on, that port is known only from the
+            // configuration.
             if wanted.connectAddress.port == wanted.port { place.connectAddress.port = port }
             if let socketDirectory { place.socketDirectories = socketDirectory }
         }

@@ -1,4 +1,4 @@
-// The session parameters that the agent's statements depend on, whatever the server, database or role configures.
+// The session parameters that the agent's statements require, regardless of the server, database and role settings.
 
 import PatroniSupport
 
@@ -6,7 +6,7 @@ import PatroniSupport
 /// version and because `SET LOCAL … TO DEFAULT` can then still reveal the configured values.
 package struct SessionParameters: Sendable {
     private var values: [(name: String, value: String)] = [
-        // A standby rejects every query at the serializable level.
+        // A replica rejects every query at the serializable isolation level.
         ("default_transaction_isolation", "read committed"),
         ("default_transaction_read_only", "off"),
         // Every statement has a client-side deadline, and connections are kept between HA loop cycles.
@@ -27,13 +27,13 @@ package struct SessionParameters: Sendable {
         if version >= 170_000 { values.append(("transaction_timeout", "0")) }
     }
 
-    /// Takes no snapshot, so a standby accepts it at any isolation level.
+    /// The `SET` statements. They take no snapshot, so a replica accepts them at any isolation level.
     var script: String { values.map { "SET \($0.name) = \(SQLQuoting.literal($0.value));" }.joined() }
 
-    /// Begins a transaction in which the parameters have their configured values.
+    /// SQL that begins a transaction in which the parameters have their configured values.
     var beginWithDefaults: String { "BEGIN;" + values.map { "SET LOCAL \($0.name) TO DEFAULT;" }.joined() }
 
-    /// `PGOPTIONS` for PostgreSQL's client programs.
+    /// The value of `PGOPTIONS` for PostgreSQL's client applications.
     package var options: String {
         values.map { "-c \($0.name)=\($0.value.escaping([" ": "\\ ", "\\": "\\\\"]))" }.joined(separator: " ")
     }

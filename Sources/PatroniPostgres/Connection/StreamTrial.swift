@@ -1,24 +1,24 @@
-// Asks the upstream for WAL as a WAL receiver does, to learn why the receiver gets none: its own message stands only in
-// the server's log, which may be anywhere.
+// Requests WAL from the upstream in the same way as a WAL receiver, to determine why streaming fails. The WAL receiver
+// reports its error only in the server log, whose location is unknown.
 
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 
-/// What a standby asks for next.
+/// A test request for the WAL that a replica needs next.
 struct StreamTrial: Sendable {
-    /// The WAL receiver's own connection, with the password.
+    /// The WAL receiver's connection string, including the password.
     var upstream: ConnectionString
     var slot: String?
     var timeline: Timeline
-    /// Where the segment begins that is needed next: a WAL receiver asks from there.
+    /// The start of the next required segment, which is where a WAL receiver starts streaming.
     var position: LSN
 
     /// How long to wait for data. An upstream that accepts the command may have nothing to send yet.
     private static let patience: Duration = .milliseconds(300)
 
-    /// Nil: the upstream would send. The slot is tried last and only when all else is well, as it serves one connection
-    /// at a time.
+    /// Returns the reason why streaming fails, or nil if the upstream would send WAL. The slot is tested only if
+    /// streaming without it works, because a slot serves one connection at a time.
     func obstacle(by deadline: Moment, time: any TimeSource = SystemTime()) async -> StreamObstacle? {
         let rest = "PHYSICAL \(position) TIMELINE \(timeline)"
         if let found = await answer(to: "START_REPLICATION \(rest)", by: deadline, time) { return found }
@@ -32,7 +32,7 @@ struct StreamTrial: Sendable {
         var parameters = upstream
         parameters["replication"] = "1"
         parameters["connect_timeout"] = "3"
-        // The upstream must not take this connection for the standby's, least of all by synchronous_standby_names.
+        // The upstream must not mistake this connection for the replica's, especially in `synchronous_standby_names`.
         parameters["application_name"] = ConnectionPurpose.patroni.rawValue
         do throws(SQLError) {
             let connection = try await SQLConnection.open(parameters, by: deadline, time: time)
@@ -41,7 +41,7 @@ struct StreamTrial: Sendable {
         } catch {
             switch error {
             case .cancelled: return nil
-            // A file is missing: after this command that is always a WAL segment.
+            // SQLSTATE 58P01 is undefined_file. For this command, the missing file is always a WAL segment.
             case .server(let complaint) where complaint.sqlState == "58P01": return .logRemoved(complaint.message)
             case .server(let complaint): return .refused(complaint.message)
             case .cannotConnect(_, let message): return .refused(message)

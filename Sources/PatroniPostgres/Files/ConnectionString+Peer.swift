@@ -1,9 +1,9 @@
-// How this server and its tools reach another server: addresses and logins as libpq's keywords.
+// Builds the libpq connection strings with which the local server and its tools connect to another server.
 
 import PatroniClusterModel
 import PatroniConfiguration
 
-/// Where another server listens: a member, or the remote of a standby cluster, which may have several addresses.
+/// The address of another server: a member, or the remote source of a standby cluster, which can have several hosts.
 package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
     package var host: String?
     package var port: String?
@@ -20,14 +20,14 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Nil when there is only an archive.
+    /// Returns nil if the remote source is only a WAL archive.
     package init?(_ remote: RemoteSource) {
         guard remote.hasServer else { return nil }
         host = remote.hosts.map(Self.list)
         port = remote.ports.map(Self.list)
     }
 
-    /// libpq takes blanks and brackets for a part of the name.
+    /// Removes spaces and brackets from a comma-separated list, because libpq treats them as part of the name.
     private static func list(_ text: String) -> String {
         text.split(separator: ",").map { item in
             let item = item.trimmed
@@ -36,7 +36,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
         .joined(separator: ",")
     }
 
-    /// One for each host.
+    /// One address for each host.
     var each: [ServerAddress] {
         guard let hosts = host?.split(separator: ",").map(String.init), hosts.count > 1 else { return [self] }
         let ports = (port ?? "5432").split(separator: ",").map(String.init)
@@ -45,7 +45,7 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// The same hosts, with this one before the others.
+    /// Returns the same hosts with `first` moved to the front.
     package func beginning(with first: ServerAddress?) -> ServerAddress {
         let each = each
         guard let first, each.count > 1, each[0] != first, each.contains(first) else { return self }
@@ -60,13 +60,13 @@ package struct ServerAddress: Sendable, Hashable, CustomStringConvertible {
 }
 
 extension ConnectionString {
-    /// The version whose libpq learnt the keyword.
+    /// The PostgreSQL version that introduced each keyword.
     private static let since = [
         "gssencmode": 120_000, "channel_binding": 130_000, "sslpassword": 130_000, "sslcrldir": 140_000,
         "sslnegotiation": 170_000,
     ]
 
-    /// A connection to `endpoint` as `user`; the database is `endpoint`'s, or else `database`.
+    /// Creates a connection string for `endpoint` and `user`. The endpoint's database takes precedence over `database`.
     package init(to endpoint: Endpoint, as user: PostgresUser, database: String? = nil) {
         self.init(to: ServerAddress(endpoint), as: user, database: database)
     }
@@ -78,16 +78,16 @@ extension ConnectionString {
         self["dbname"] = address.database ?? database
         self["user"] = user.username.isEmpty ? nil : user.username
         self["password"] = user.password
-        // The tools wait at a silent host for as long as the kernel does, unless they are told.
+        // Without `connect_timeout`, the tools wait for an unresponsive host until the kernel's TCP timeout.
         if address.host?.contains(",") == true { setDefault("connect_timeout", "10") }
     }
 
-    /// The keyword, unless it has a value already.
+    /// Sets the keyword unless it already has a value.
     mutating func setDefault(_ keyword: String, _ value: String) {
         if self[keyword] == nil { self[keyword] = value }
     }
 
-    /// The text for a server or tool of this version. With a passfile the password is left out.
+    /// Returns the string for a server or tool of the given version. The password is omitted if a passfile is set.
     package func text(version: Int) -> String {
         var known = self
         for (keyword, since) in Self.since where version < since { known[keyword] = nil }
@@ -95,14 +95,14 @@ extension ConnectionString {
         return known.text
     }
 
-    /// Without the password: for a command line, with the password in a passfile.
+    /// Returns a copy without the password, for use on a command line together with a passfile.
     package func withoutPassword() -> ConnectionString {
         var copy = self
         copy["password"] = nil
         return copy
     }
 
-    /// Reads a `keyword = value` string or a `postgresql://` one; nil when it is neither.
+    /// Parses a `keyword = value` string or a `postgresql://` URI. Returns nil if the text is neither.
     init?(parsing text: String) {
         if text.hasPrefix("postgres://") || text.hasPrefix("postgresql://") {
             guard let values = Self.parse(url: text) else { return nil }

@@ -1,13 +1,13 @@
-// Owner and mode of the data directory: PostgreSQL starts only where both are exactly right.
+// Checks the owner and mode of the data directory, which must both be correct for PostgreSQL to start.
 
 import PatroniPlatform
 import SystemPackage
 
-/// What is wrong with the data directory, and what to do about it.
+/// A problem with the owner or mode of the data directory. The description includes advice.
 package enum DataDirectoryObstacle: Error, Sendable, Hashable, CustomStringConvertible {
     case notOurs(path: FilePath, owner: UInt32, us: UInt32)
     case notChangeable(path: FilePath, mode: UInt32, FileError)
-    /// It was set without an error, and is not what it was set to.
+    /// Setting the mode reported success but had no effect.
     case ignored(path: FilePath, mode: UInt32)
     case unreadable(FileError)
 
@@ -29,9 +29,10 @@ package enum DataDirectoryObstacle: Error, Sendable, Hashable, CustomStringConve
     }
 }
 
-/// A volume's fsGroup makes everything group-writable at each mount, and PostgreSQL then refuses to start.
+/// Corrects the mode of the data directory. A Kubernetes `fsGroup` makes the volume group-writable at every mount, and
+/// PostgreSQL then refuses to start.
 package enum DataDirectoryAccess {
-    /// What a correction has changed.
+    /// A mode change that was applied to the directory.
     package struct Correction: Sendable, Hashable, CustomStringConvertible {
         package var path: FilePath
         package var from: UInt32
@@ -43,19 +44,21 @@ package enum DataDirectoryAccess {
         }
     }
 
-    /// What PostgreSQL itself checks (checkDataDir): other users have no rights, and the group may not write.
+    /// Performs the same check as PostgreSQL's `checkDataDir`: other users have no permissions, and the group cannot
+    /// write.
     package static func isAccepted(_ mode: UInt32) -> Bool { mode & 0o027 == 0 && mode & 0o700 == 0o700 }
 
-    /// Makes the mode right; nil when it was, or when there is no directory yet. Blocking.
+    /// Corrects the mode. Returns nil if it was already correct or the directory does not exist. This call blocks.
     ///
-    /// `user` is the one that will run PostgreSQL; the superuser runs it as another user, and nothing is checked then.
+    /// `user` is the uid that runs PostgreSQL. For root nothing is checked, because root runs PostgreSQL as a different
+    /// user.
     package static func correct(
         _ path: FilePath, user: UInt32 = Machine.userID
     ) throws(DataDirectoryObstacle) -> Correction? {
         guard user != 0, let found = try ownership(path) else { return nil }
         guard found.user == user else { throw .notOurs(path: path, owner: found.user, us: user) }
         if isAccepted(found.mode) { return nil }
-        // What the group was meant to have can't be told any more; the private mode is initdb's own.
+        // The intended group permissions cannot be recovered, so initdb's default mode is used.
         do throws(FileError) { try FileOwnership.setMode(0o700, of: path) } catch {
             throw .notChangeable(path: path, mode: found.mode, error)
         }
@@ -65,7 +68,8 @@ package enum DataDirectoryAccess {
         return Correction(path: path, from: found.mode, to: now.mode)
     }
 
-    /// Gives the agent's own files the mode that the directory implies. Earlier releases always used 0600. Blocking.
+    /// Sets the agent's own files to the mode that matches the directory. Earlier releases always used 0600. This call
+    /// blocks.
     static func correctAgentFiles(in path: FilePath) {
         for name in (try? FileReading.names(in: path)) ?? [] where agentFiles.contains(name) {
             try? FileOwnership.setMode(GroupAccess.fileMode(in: path), of: path.appending(name))

@@ -4,8 +4,8 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A cluster is registered if `/etc/postgresql/VERSION/NAME/postgresql.conf` exists. Purging `postgresql-VERSION` then deletes
-/// its data directory, whatever version the data have by then and whichever program runs the server.
+/// A cluster is registered if `/etc/postgresql/VERSION/NAME/postgresql.conf` exists. Purging `postgresql-VERSION` then
+/// deletes its data directory, even if the data has since been upgraded or another program manages the server.
 package struct DebianCluster: Sendable, Equatable {
     package static let defaultRoot: FilePath = "/etc/postgresql"
 
@@ -17,13 +17,13 @@ package struct DebianCluster: Sendable, Equatable {
 
     package var configurationFile: FilePath { configurationDirectory.appending("postgresql.conf") }
 
-    /// Debian's own library resolves the data directory, as it does for `pg_dropcluster`.
+    /// A Perl script that resolves the data directory with Debian's own library, as `pg_dropcluster` does.
     private static let script = """
         my %settings = PgCommon::read_cluster_conf_file(@ARGV, 'postgresql.conf');
         print join "\\0", PgCommon::cluster_data_directory(@ARGV, \\%settings) // '', sort grep /[.]/, keys %settings;
         """
 
-    /// The clusters whose data directory is `dataDirectory` or contains it.
+    /// Returns the clusters whose data directory is `dataDirectory` or contains it.
     package static func owning(_ dataDirectory: FilePath, root: FilePath = defaultRoot) async -> [DebianCluster] {
         var found: [DebianCluster] = []
         for (version, name) in await offPool({ registered(in: root) }) {

@@ -1,24 +1,26 @@
-// The server that all these files and tools are for: its settings, its version, and where its files are.
+// The settings, version and file locations of the local PostgreSQL server.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
-/// This member's PostgreSQL as the configuration describes it. A plain value: make a new one after a reload.
+/// This member's PostgreSQL server as configured. The value must be re-created after a configuration reload.
 package struct LocalServer: Sendable, Equatable {
     var scope: String
     package var name: MemberName
     package var settings: PostgresSettings
-    /// As in `server_version_num`; of a stopped server: the programs' version, or that of PG_VERSION when they differ.
+    /// The version in `server_version_num` format. For a stopped server, this is the version of the binaries, or that
+    /// in PG_VERSION if the two differ.
     package var version: Int
 
     package var files: ServerFiles { ServerFiles(settings) }
 
-    /// The user that may read what pg_rewind needs: the rewind user, or the superuser when there is none (HA-248).
+    /// The user that pg_rewind connects as: the rewind user if one is configured, and otherwise the superuser (HA-248).
     package var rewindUser: PostgresUser { settings.rewind ?? settings.superuser }
 
-    /// A connection to the leader's server. The one that answers must be writable, even if names point elsewhere by now.
+    /// Returns a connection string for the leader. It requires a writable server, because the host name might now
+    /// resolve to a different server.
     package func connection(toLeader address: ServerAddress, as user: PostgresUser) -> ConnectionString {
         var connection = ConnectionString(to: address, as: user, database: settings.database)
         connection["target_session_attrs"] = "read-write"
@@ -26,7 +28,7 @@ package struct LocalServer: Sendable, Equatable {
     }
 }
 
-/// Where the files of one server are.
+/// The paths of a server's files.
 package struct ServerFiles: Sendable, Equatable {
     package var data: FilePath
     package var configurationDirectory: FilePath
@@ -54,10 +56,12 @@ package struct ServerFiles: Sendable, Equatable {
         archiveStatus = wal.appending("archive_status")
     }
 
-    /// The copy inside the data directory from which a replica gets its configuration (CFG-257).
+    /// Returns the path of the file's backup copy in the data directory, from which a cloned replica restores it
+    /// (CFG-257).
     func backup(of file: FilePath) -> FilePath { data.appending(file.fileName + ".backup") }
 
-    /// Where the data directory may have a file that belongs elsewhere: the agent's copy, or the one that initdb wrote.
+    /// Returns the paths in the data directory from which `file` can be restored: the agent's backup copy, then the
+    /// file that initdb wrote.
     func sources(of file: FilePath) -> [FilePath] {
         let own =
             file == configuration ? [file.fileName, "postgresql.conf"] : [file.fileName]

@@ -1,29 +1,29 @@
-// The file from which libpq takes the passwords of the tools and of the WAL receiver (CFG-262).
+// The password file that libpq reads for the tools and the WAL receiver (CFG-262).
 
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Lines of a password file.
+/// Formats and writes a libpq password file.
 enum Passfile {
-    /// One line for each host of a comma separated list; empty when there is no password to hand over.
+    /// Returns one line for each host in the connection string, or an empty string if it has no password.
     static func text(for connection: ConnectionString) -> String {
         guard let password = connection["password"] else { return "" }
         var hosts = (connection["host"] ?? "").split(separator: ",").map(\.trimmed).filter { !$0.isEmpty }
         if hosts.isEmpty { hosts = ["*"] }
-        // A connection over the socket is looked up as `localhost`.
+        // libpq looks up a Unix socket connection as `localhost`.
         if hosts.contains(where: { $0.hasPrefix("/") }), !hosts.contains("localhost") { hosts.append("localhost") }
         let ports = (connection["port"] ?? "").split(separator: ",").map(\.trimmed)
         let user = field(connection["user"])
         return hosts.enumerated().map { index, host in
-            // One port is that of all hosts; as many as hosts belong to one each.
+            // A single port applies to all hosts. Otherwise each host has its own port.
             let port = field(ports.count > 1 ? ports.indices.contains(index) ? ports[index] : nil : connection["port"])
             return "\(host == "*" ? host : escape(host)):\(port):*:\(user):\(escape(password))\n"
         }.joined()
     }
 
-    /// Are exactly the lines for `connection` in the file, in any order? (HA-254)
+    /// Returns whether `text` contains exactly the lines for `connection`, in any order (HA-254).
     static func holds(_ text: String, _ connection: ConnectionString) -> Bool {
         lines(text) == lines(Self.text(for: connection))
     }
@@ -44,7 +44,8 @@ enum Passfile {
         }
     }
 
-    /// Base backups and pg_rewind skip names that begin with `pgsql_tmp`, so the password is not copied.
+    /// Returns the fallback path in the data directory. Base backups and pg_rewind skip names that begin with
+    /// `pgsql_tmp`, so the password is not copied.
     static func fallbackPath(_ files: ServerFiles) -> FilePath { files.data.appending("pgsql_tmp.pgpass") }
 
     private static func lines(_ text: String) -> Set<Substring> { Set(text.splitAtLineFeeds()) }
@@ -54,7 +55,8 @@ enum Passfile {
         return escape(value)
     }
 
-    /// The format has no escape for a line break, and text after one would become an entry of its own.
+    /// Escapes a field and truncates it at the first line break. The format cannot escape a line break, so the
+    /// remaining text would become a separate entry.
     private static func escape(_ text: String) -> String {
         Substring(text.unicodeScalars.prefix { $0 != "\n" }).escaping([":": "\\:", "\\": "\\\\"])
     }

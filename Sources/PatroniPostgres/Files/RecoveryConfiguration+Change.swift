@@ -1,8 +1,8 @@
-// Does a running standby already follow the right upstream, and if not, what does it take (HA-254 to HA-260)?
+// Determines whether a running replica needs a reload or a restart to follow the desired upstream (HA-254 to HA-260).
 
 import SystemPackage
 
-/// What has to be done so that a running server follows its upstream.
+/// The action required to make a running server follow its upstream.
 enum RecoveryChange: Sendable, Hashable {
     case none
     /// Write the configuration and reload.
@@ -18,14 +18,14 @@ enum RecoveryChange: Sendable, Hashable {
     }
 }
 
-/// What a running server says about its recovery.
+/// The recovery settings that a running server reports.
 struct RunningRecovery: Sendable, Equatable {
     /// Rows of pg_settings for the recovery settings.
     var parameters: [RunningParameter]
-    /// The live WAL receiver, which may still use older values than pg_settings shows.
+    /// The running WAL receiver, which might still use older values than pg_settings shows.
     var receiver: Receiver?
     var hasStandbySignal: Bool
-    /// The content of the passfile that primary_conninfo names; nil when it can't be read.
+    /// The contents of the passfile named in `primary_conninfo`, or nil if it cannot be read.
     var passfile: String?
 
     struct Receiver: Sendable, Equatable {
@@ -35,18 +35,20 @@ struct RunningRecovery: Sendable, Equatable {
 }
 
 extension RecoveryConfiguration {
-    /// The settings whose values are compared; the others only matter at the end of a recovery.
+    /// The settings that are compared. The other recovery settings matter only at the end of recovery.
     static let compared = ParameterRule.recoverySettings.map(\.name).filter {
         $0 != "recovery_target_inclusive" && $0 != "recovery_target_action"
     }
 
-    /// Settings that stand elsewhere stay as they are when the agent's configuration doesn't mention them (HA-257).
+    /// Settings that may be defined in another file. They are left unchanged unless the agent's configuration sets them
+    /// (HA-257).
     private static let mayStandElsewhere: Set<String> = [
         "archive_cleanup_command", "promote_trigger_file", "recovery_end_command", "recovery_min_apply_delay",
         "restore_command",
     ]
 
-    /// Compares. `isFirstLook`: the agent has just found this server running, so its file is written anew once (HA-260).
+    /// Compares the running settings with the desired ones. `isFirstCheck` is true if the agent has just found the
+    /// server running, which forces one rewrite of the configuration (HA-260).
     static func change(
         to wanted: RecoverySettings, from running: RunningRecovery, _ server: LocalServer, isFirstLook: Bool
     ) -> RecoveryChange {
@@ -100,7 +102,7 @@ extension RecoveryConfiguration {
         var current = written
         if let receiver = running.receiver, let live = ConnectionString(parsing: receiver.conninfo) {
             current = live
-            // The receiver masks its passwords, and its database is always `replication`.
+            // The WAL receiver masks its passwords and always reports `replication` as its database.
             for keyword in ["dbname", "password", "sslpassword"] { current[keyword] = written[keyword] }
         }
         if current["passfile"] != nil, current["password"] == nil, let password = wanted["password"] {
@@ -110,7 +112,7 @@ extension RecoveryConfiguration {
             current["password"] = password
         }
         for (keyword, value) in wanted.parameters.sorted(by: { $0.key < $1.key }) {
-            // Servers before 17 have no use for a database here (HA-258).
+            // Servers before version 17 ignore `dbname` in `primary_conninfo` (HA-258).
             if keyword == "dbname", server.version < 170_000 { continue }
             let now = current[keyword] ?? defaults[keyword]
             if now != value {
@@ -122,7 +124,7 @@ extension RecoveryConfiguration {
         return nil
     }
 
-    /// What a missing keyword means, so that a string that the agent has not written compares equal.
+    /// libpq's defaults for omitted keywords, so that an equivalent string that the agent did not write compares equal.
     private static let defaults = [
         "sslmode": "prefer", "gssencmode": "prefer", "channel_binding": "prefer", "sslnegotiation": "postgres",
     ]

@@ -1,11 +1,11 @@
-// What a server is told about recovery: from which server to replicate, from where to restore.
+// Builds the recovery settings that specify a server's upstream and WAL archive.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 import SystemPackage
 
-/// The recovery settings of one server, complete.
+/// The complete recovery settings of a server.
 package struct RecoverySettings: Sendable, Hashable {
     enum Signal: Sendable, Hashable {
         /// `standby.signal`: replicate until promoted.
@@ -15,16 +15,17 @@ package struct RecoverySettings: Sendable, Hashable {
     }
 
     var signal = Signal.standby
-    /// The upstream's connection with its password; nil: restore from the archive only, or wait.
+    /// The connection to the upstream, including the password. If nil, the server only restores from the archive or
+    /// waits.
     var upstream: ConnectionString?
-    /// All other recovery settings, `primary_slot_name` among them.
+    /// All other recovery settings, including `primary_slot_name`.
     var parameters = Parameters()
 }
 
-/// Makes recovery settings.
+/// Builds and renders recovery settings.
 enum RecoveryConfiguration {
-    /// Replicate from `endpoint`; nil: from no server (HA-251 to HA-253). The slot is this member's own. In a standby cluster
-    /// the archive is that of `standbyCluster` (HA-225).
+    /// Returns settings to replicate from `endpoint` through this member's slot, or from no server if `endpoint` is nil
+    /// (HA-251 to HA-253). In a standby cluster, the archive settings come from `standbyCluster` (HA-225).
     static func following(
         _ endpoint: Endpoint?, _ server: LocalServer, useSlots: Bool, in standbyCluster: RemoteSource? = nil
     ) -> RecoverySettings {
@@ -34,8 +35,9 @@ enum RecoveryConfiguration {
             ServerAddress(endpoint), slot: useSlots ? server.name.slotName : nil, parameters, server)
     }
 
-    /// Replicate from the remote as a standby leader does, or from its archive (HA-223, HA-225). `first`: the host that answers;
-    /// a WAL receiver would stay at a silent one that stands before it.
+    /// Returns a standby leader's settings to replicate from the remote server or its archive (HA-223, HA-225). `first`
+    /// is a host that is known to respond. It is listed first, because a WAL receiver would hang on an unresponsive
+    /// host before it.
     static func following(
         remote: RemoteSource, _ server: LocalServer, useSlots: Bool, first: ServerAddress? = nil
     ) -> RecoverySettings {
@@ -46,7 +48,7 @@ enum RecoveryConfiguration {
         }
         let slot = remote.slotName.map { MemberName($0).slotName }
         var settings = following(address, slot: useSlots ? slot : nil, parameters, server)
-        // Any of the hosts may have become a standby of the others.
+        // Any of the hosts might have become a replica of another, so the primary is selected.
         if remote.hasSeveralHosts { settings.upstream?["target_session_attrs"] = "read-write" }
         return settings
     }
@@ -59,14 +61,15 @@ enum RecoveryConfiguration {
         return settings
     }
 
-    /// A target in an included file would pause, promote or stop a standby. Only a start can change these, and PostgreSQL
-    /// complains at every reload when one has vanished: a standby that was promoted keeps them, so primaries have them too.
+    /// Settings that clear the recovery target, because a target in an included file would pause, promote or stop a
+    /// replica. They change only at a start, and PostgreSQL logs an error at every reload if one is removed. Primaries
+    /// therefore keep them after a promotion.
     static let noTarget: Parameters = [
         "recovery_target": "", "recovery_target_lsn": "", "recovery_target_name": "", "recovery_target_time": "",
         "recovery_target_timeline": "latest", "recovery_target_xid": "",
     ]
 
-    /// Everything that does not depend on the upstream.
+    /// Returns the recovery settings that do not depend on the upstream.
     private static func parameters(_ server: LocalServer, _ standbyCluster: RemoteSource?) -> Parameters {
         var parameters = ServerParameters.recoveryConfiguration(server).filter { name in
             let name = name.lowercased()
@@ -79,7 +82,8 @@ enum RecoveryConfiguration {
         return parameters
     }
 
-    /// Replicate from a member; from no server when it is this one or has not published its address (HA-252).
+    /// Returns settings to replicate from a member. No upstream is set if the member is the local one or has not
+    /// published its address (HA-252).
     static func following(
         _ member: Member?, _ server: LocalServer, useSlots: Bool, in standbyCluster: RemoteSource? = nil
     ) -> RecoverySettings {
@@ -87,11 +91,11 @@ enum RecoveryConfiguration {
         return following(other, server, useSlots: useSlots, in: standbyCluster)
     }
 
-    /// The connection of the WAL receiver (HA-252).
+    /// Returns the WAL receiver's connection string (HA-252).
     static func upstream(_ address: ServerAddress, _ server: LocalServer) -> ConnectionString {
         var connection = ConnectionString(
             to: address, as: server.settings.replication, database: server.settings.database)
-        // The tools' default means nothing to a WAL receiver; a value that the operator has set stays.
+        // The default `connect_timeout` for tools has no effect on a WAL receiver, so only a configured value is kept.
         connection["connect_timeout"] = server.settings.replication.options["connect_timeout"]
         connection["application_name"] = server.name.text
         connection.setDefault("sslmode", "prefer")
@@ -101,7 +105,7 @@ enum RecoveryConfiguration {
         return connection
     }
 
-    /// What stands in the section of a custom bootstrap method (HA-060).
+    /// Returns the recovery settings from the section of a custom bootstrap method (HA-060).
     static func custom(_ section: JSONObject) -> RecoverySettings {
         var parameters = Parameters(section)
         let isStandby = parameters["standby_mode"].flatMap(ParameterText.truth) ?? false
@@ -111,10 +115,10 @@ enum RecoveryConfiguration {
         return RecoverySettings(signal: isStandby ? .standby : .recovery, upstream: upstream, parameters: parameters)
     }
 
-    /// The last section of postgresql.conf, and what had to be left out of it.
+    /// Renders the recovery section at the end of postgresql.conf, with warnings for the settings that were omitted.
     static func text(_ recovery: RecoverySettings, _ server: LocalServer) -> (text: String, warnings: [String]) {
         var parameters = recovery.parameters
-        // The name that older versions had for this setting (HA-262).
+        // `pause_at_recovery_target` is the name that older versions used for `recovery_target_action` (HA-262).
         if let pause = parameters["pause_at_recovery_target"].flatMap(ParameterText.truth),
             parameters["recovery_target_action"] == nil
         {
@@ -134,7 +138,8 @@ enum RecoveryConfiguration {
         return (text, warnings)
     }
 
-    /// The password goes into the passfile, out of sight for readers of the configuration.
+    /// Returns the value for `primary_conninfo`. It refers to the passfile, so that the password does not appear in the
+    /// configuration.
     static func conninfo(_ upstream: ConnectionString, _ server: LocalServer) -> ConnectionString {
         var connection = upstream
         if connection["password"] != nil { connection["passfile"] = server.settings.passfile.string }

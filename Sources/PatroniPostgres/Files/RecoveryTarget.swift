@@ -4,16 +4,17 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Where a point-in-time recovery is to stop.
+/// The point at which a point-in-time recovery stops.
 struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
     private static let stopPoints = [
         "recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time", "recovery_target_xid",
     ]
 
-    /// Values as they are written, without their quotes.
+    /// The target settings as written, without quotes.
     private var settings = Parameters()
 
-    /// Reads the text of configuration files, in which later lines take precedence. Nil if it sets no target.
+    /// Parses the contents of configuration files, in which later lines take precedence. Returns nil if no target is
+    /// set.
     init?(configuration text: String) {
         for line in text.splitAtLineFeeds() {
             guard let setting = ConfigurationLine(line) else { continue }
@@ -25,8 +26,8 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
         if settings.isEmpty { return nil }
     }
 
-    /// The target of a restored data directory whose recovery has not ended. PostgreSQL removes the signal file when it
-    /// has, and leaves the settings. Blocking.
+    /// Returns the target of a restored data directory whose recovery is incomplete. At the end of recovery, PostgreSQL
+    /// removes the signal file but not the settings. This call blocks.
     static func pending(in files: ServerFiles) -> RecoveryTarget? {
         let isStandby = FileReading.exists(files.standbySignal)
         let isRecovery = FileReading.exists(files.recoverySignal)
@@ -38,7 +39,7 @@ struct RecoveryTarget: Sendable, Hashable, CustomStringConvertible {
         return target.hasStopPoint || !isStandby ? target : nil
     }
 
-    /// False if only a timeline is set: recovery then runs to the end of the archive.
+    /// Whether a stop point is set. If only a timeline is set, recovery runs to the end of the archive.
     var hasStopPoint: Bool { Self.stopPoints.contains { settings[$0] != nil } }
 
     var description: String { settings.sorted.map { "\($0.name) = '\($0.value)'" }.joined(separator: ", ") }

@@ -1,4 +1,5 @@
-// Copies of the configuration inside the data directory, so that a base backup carries them along (CFG-257, CFG-535).
+// Keeps backup copies of the configuration files in the data directory, so that base backups include them (CFG-257,
+// CFG-535).
 
 import PatroniConfiguration
 import PatroniPlatform
@@ -17,7 +18,7 @@ extension ServerConfiguration {
         return saved
     }
 
-    /// Copies the files after a successful start.
+    /// Saves backup copies of the files after a successful start.
     func saveBackups(_ parameters: Parameters) async throws(FileError) {
         let files = server.files
         let saved = saved(parameters)
@@ -25,15 +26,16 @@ extension ServerConfiguration {
         try await offPool { () throws(FileError) in
             let writer = ServerFileWriter(files: files)
             for path in saved where FileReading.exists(path) {
-                // The access that a custom bootstrap opened for a moment must not come back out of a copy.
+                // The temporary trust rules of a custom bootstrap must never be restored from a backup copy.
                 if path == files.hostBasedAuthentication, (try? FileReading.text(path)) == trust { continue }
                 try writer.copy(path, to: files.backup(of: path))
             }
         }
     }
 
-    /// Puts missing files in their place after a data directory was made: out of the copies in it, or from what initdb wrote
-    /// there. So the folder of `config_dir` may be empty, or missing. pg_ident.conf at least becomes an empty file.
+    /// Restores missing configuration files in a new data directory from their backup copies or from the files that
+    /// initdb wrote. `config_dir` can therefore be empty or missing. If pg_ident.conf has no source, it is created
+    /// empty.
     func restoreFromBackups(_ parameters: Parameters) async throws(FileError) {
         let files = server.files
         let saved = saved(parameters)
@@ -50,8 +52,8 @@ extension ServerConfiguration {
         }
     }
 
-    /// Adds bootstrap.pg_hba behind what initdb wrote, unless the configuration lists the access rules or names another file
-    /// (CFG-131).
+    /// Appends `bootstrap.pg_hba` to the file that initdb wrote, unless the configuration lists its own rules or names
+    /// a different file (CFG-131).
     func appendAccess(_ lines: [String], _ parameters: Parameters) async throws(FileError) {
         let path = server.files.hostBasedAuthentication
         let isConfigured =
@@ -65,8 +67,8 @@ extension ServerConfiguration {
         }
     }
 
-    /// After a data directory was cloned or restored: missing files out of the copies, no trigger file left (HA-060,
-    /// HA-073).
+    /// Prepares a cloned or restored data directory by restoring missing configuration files and removing the promote
+    /// trigger file (HA-060, HA-073).
     func prepareRestored(_ parameters: Parameters) async throws(FileError) {
         try await restoreFromBackups(parameters)
         let trigger = ServerParameters.recoveryConfiguration(server)["promote_trigger_file"] ?? "promote"

@@ -1,27 +1,29 @@
-// Renders and writes everything the server reads at its start or at a reload.
+// Renders and writes the configuration files that the server reads at a start or reload.
 
 import PatroniConfiguration
 import PatroniPlatform
 import SystemPackage
 
-/// What the server's files should say.
+/// The desired contents of the server's configuration files.
 package struct WantedConfiguration: Sendable, Hashable {
-    /// Which clients may connect.
+    /// The source of the client authentication rules.
     enum Access: Sendable, Hashable {
-        /// What the configuration lists; files it doesn't mention are left alone.
+        /// The configured rules apply. Files for which no rules are configured are left unchanged.
         case configured
-        /// A custom bootstrap runs: access without password from this machine (HA-061).
+        /// Local connections need no password, for the duration of a custom bootstrap (HA-061).
         case trust
     }
 
-    /// From ``ServerParameters/wanted(_:synchronous:)``.
+    /// The parameters from ``ServerParameters/desired(_:synchronous:)``.
     var parameters: Parameters
-    /// Nil on a primary: no recovery section, no signal files.
+    /// The recovery settings, or nil on a primary, which has no recovery section and no signal files.
     var recovery: RecoverySettings?
     var access = Access.configured
-    /// Logical slots need it on this node and on its upstream (CFG-252).
+    /// Whether `hot_standby_feedback` is forced on. Logical slots require it on this node and on its upstream
+    /// (CFG-252).
     var enforcesHotStandbyFeedback = false
-    /// The restored backup brings recovery settings of its own: signal files and postgresql.auto.conf stay (HA-060).
+    /// Whether the restored backup has its own recovery settings, so that the signal files and postgresql.auto.conf are
+    /// kept (HA-060).
     var keepsExistingRecovery = false
 
     package init(parameters: Parameters, recovery: RecoverySettings? = nil) {
@@ -30,13 +32,13 @@ package struct WantedConfiguration: Sendable, Hashable {
     }
 }
 
-/// What a write did.
+/// The result of writing the configuration files.
 struct ConfigurationChange: Sendable, Hashable {
     var files: Set<ConfigurationFile> = []
-    /// Values left out or put right, for the agent's log.
+    /// Warnings about values that were omitted or corrected, for the agent's log.
     var warnings: [String] = []
 
-    /// The running server has to reload.
+    /// Whether a running server must be reloaded.
     var needsReload: Bool {
         !files.isDisjoint(with: [
             .configuration, .hostBasedAuthentication, .identityMap, .automaticConfiguration, .passfile,
@@ -44,10 +46,11 @@ struct ConfigurationChange: Sendable, Hashable {
     }
 }
 
-/// The files of one server.
+/// Manages the configuration files of one server.
 package struct ServerConfiguration: Sendable {
     let server: LocalServer
-    /// Settings that this PostgreSQL has beyond the rules we know, lower case: see ``KnownSettings``.
+    /// The lower-case names of settings that this PostgreSQL supports in addition to the built-in rules. See
+    /// ``KnownSettings``.
     let knownSettings: Set<String>
     private var files: ServerFiles { server.files }
     private var writer: ServerFileWriter { ServerFileWriter(files: files) }
@@ -57,7 +60,7 @@ package struct ServerConfiguration: Sendable {
         self.knownSettings = knownSettings
     }
 
-    /// The text of postgresql.conf, with what had to be left out or put right (CFG-255, CFG-265).
+    /// Renders postgresql.conf, with warnings about values that were omitted or corrected (CFG-255, CFG-265).
     package func text(_ wanted: WantedConfiguration) -> (text: String, warnings: [String]) {
         var parameters = wanted.parameters.filter { !ParameterRules.isRecovery($0) }
         if wanted.enforcesHotStandbyFeedback { parameters["hot_standby_feedback"] = "on" }
@@ -89,7 +92,7 @@ package struct ServerConfiguration: Sendable {
         return (text, warnings)
     }
 
-    /// Brings all files in line with `wanted` and says which ones changed. Nothing is written that stands there already.
+    /// Updates all files to match `wanted` and returns which ones changed. Files that already match are not rewritten.
     func apply(_ wanted: WantedConfiguration) async throws(FileError) -> ConfigurationChange {
         try await changeOffPool(files.configuration) { () throws(FileError) -> ConfigurationChange in
             try applyBlocking(wanted)
@@ -129,7 +132,8 @@ package struct ServerConfiguration: Sendable {
         return change
     }
 
-    /// The texts of pg_hba.conf and pg_ident.conf; nil for one that is left alone (CFG-101, CFG-103, CFG-534).
+    /// Returns the contents of pg_hba.conf and pg_ident.conf, or nil for a file that is left unchanged (CFG-101,
+    /// CFG-103, CFG-534).
     func accessTexts(_ wanted: WantedConfiguration) -> (hostBased: String?, identityMap: String?) {
         if wanted.access == .trust { return (HostBasedAuthentication.trust(server.settings), nil) }
         func text(_ lines: [String]?, _ parameter: String, _ ownPath: FilePath) -> String? {
@@ -144,8 +148,8 @@ package struct ServerConfiguration: Sendable {
         )
     }
 
-    /// Writes only the access rules, for a server that refuses the agent's login, so that the rest can't be compared.
-    /// True: it has to reload.
+    /// Writes only the client authentication files, and returns whether the server must be reloaded. This is used if
+    /// the server rejects the agent's login, so that other settings cannot be compared.
     func applyAccess(_ parameters: Parameters) async throws(FileError) -> Bool {
         let access = accessTexts(WantedConfiguration(parameters: parameters))
         return try await changeOffPool(files.hostBasedAuthentication) { () throws(FileError) -> Bool in
@@ -173,16 +177,16 @@ package struct ServerConfiguration: Sendable {
         guard let password = connection["password"] else { return [:] }
         let path = server.settings.passfile
         let written = await offPool { try? writer.write(path, Passfile.text(for: connection), mode: 0o600) }
-        // The data directory is no alternative here: pg_basebackup requires it to be empty.
+        // The data directory cannot serve as a fallback here, because pg_basebackup requires it to be empty.
         return written == nil ? ["PGPASSWORD": password] : ["PGPASSFILE": path.string]
     }
 
-    /// The content of the passfile that the running configuration names, for ``RunningRecovery``.
+    /// Reads the passfile named in the running configuration, for ``RunningRecovery``.
     func readPassfile(_ path: FilePath) async -> String? {
         await offPool { () -> String? in try? FileReading.text(path) }
     }
 
-    /// Removes the signal files: the next start is not a recovery any more (HA-060, HA-077).
+    /// Removes the signal files, so that the next start does not enter recovery (HA-060, HA-077).
     func removeRecovery() async throws(FileError) {
         _ = try await offPool { () throws(FileError) -> Bool in try writeSignals(nil) }
     }

@@ -1,12 +1,12 @@
-// Writing the server's files: only when they differ, whole or not at all, readable for the right users.
-// Blocking: only ever called through offPool.
+// Writes the server's files atomically, with the correct owner and mode, and only if they differ. All functions block
+// and must be called through `offPool`.
 
 import Glibc
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A file that this program writes for the server.
+/// A file that the agent writes for the server.
 enum ConfigurationFile: String, Sendable, Hashable, CaseIterable {
     case configuration, hostBasedAuthentication, identityMap, automaticConfiguration, signal, passfile
 }
@@ -14,9 +14,9 @@ enum ConfigurationFile: String, Sendable, Hashable, CaseIterable {
 package struct ServerFileWriter: Sendable {
     var files: ServerFiles
 
-    /// Writes `text` unless it stands there already. True when the file was written.
+    /// Writes `text` unless the file already has that content and mode. Returns whether the file was written.
     func write(_ path: FilePath, _ text: String, mode: UInt32? = nil) throws(FileError) -> Bool {
-        // Through a link, as an editor would: Debian links configuration files to elsewhere.
+        // Symbolic links are followed, because Debian links configuration files to other locations.
         let path = FileReading.realPath(path) ?? path
         let wanted = mode ?? self.mode(of: path)
         if let current = try? FileReading.bytes(path, limit: Self.limit), current.elementsEqual(text.utf8) {
@@ -48,21 +48,22 @@ package struct ServerFileWriter: Sendable {
         giveToOwner(target)
     }
 
-    /// `config_dir` may name a folder that is not there yet; it is the server's, as its data are.
+    /// Creates `config_dir` if it does not exist, with the same owner as the data directory.
     func createConfigurationDirectory() throws(FileError) {
         if FileReading.exists(files.configurationDirectory) { return }
         try FileTree.create(files.configurationDirectory)
         give(files.configurationDirectory, toOwnerOf: files.data)
     }
 
-    /// The operator's own settings, which the agent's file includes: what initdb wrote, until it has been set aside once.
+    /// Creates the base configuration file if it is missing. The agent's file includes it for the operator's own
+    /// settings, and it starts as the file that initdb wrote.
     func provideBase() throws(FileError) {
         if FileReading.exists(files.baseConfiguration) { return }
         let include = "include '\(files.baseConfiguration.fileName)'"
         let all =
             [files.configuration] + files.sources(of: files.baseConfiguration) + files.sources(of: files.configuration)
         for path in all where FileReading.exists(path) {
-            // A file that includes the missing one can't stand in for it.
+            // A file that includes the base configuration cannot serve as the base configuration.
             if try FileReading.text(path, limit: Self.limit).contains(include) { continue }
             if path != files.configuration { return try copy(path, to: files.baseConfiguration) }
             return try DurableFile.move(path, to: files.baseConfiguration)
@@ -70,7 +71,8 @@ package struct ServerFileWriter: Sendable {
         throw FileError("find the server's own settings, as initdb writes them, at", files.configuration, .notFound)
     }
 
-    /// Under root, where the server has another user, a file gets the owner of its directory.
+    /// If the agent runs as root, gives the file the owner of its directory, because the server runs as a different
+    /// user.
     private func giveToOwner(_ path: FilePath) { give(path, toOwnerOf: path.parent) }
 
     private func give(_ path: FilePath, toOwnerOf other: FilePath) {
@@ -78,7 +80,8 @@ package struct ServerFileWriter: Sendable {
         _ = chown(path.string, owner.user, owner.group)
     }
 
-    /// Inside the data directory as the directory itself allows (0600 or 0640), elsewhere by the umask (CFG-264).
+    /// Returns the mode for a file. In the data directory it is 0600 or 0640, matching the directory. Elsewhere the
+    /// umask applies (CFG-264).
     func mode(of path: FilePath) -> UInt32 {
         let inside = [files.data, FileReading.realPath(files.data) ?? files.data].contains { path.starts(with: $0) }
         guard inside else { return 0o666 & ~Self.umask }
@@ -87,17 +90,17 @@ package struct ServerFileWriter: Sendable {
 
     static func permissions(_ path: FilePath) -> UInt32? { (try? FileOwnership.of(path))?.mode }
 
-    /// Read from /proc: asking with umask(2) would change it for a moment, for all threads.
+    /// The process umask, read from /proc. Calling umask(2) would briefly change it for all threads.
     private static let umask: UInt32 = {
         let status = (try? FileReading.text("/proc/self/status")) ?? ""
         let line = status.split(separator: "\n").first { $0.hasPrefix("Umask:") }
         return line.flatMap { UInt32($0.dropFirst(6).trimmed, radix: 8) } ?? 0o022
     }()
 
-    /// Larger than any configuration file ought to be.
+    /// The maximum size in bytes of a configuration file that is read.
     package static let limit = 16 << 20
 
-    /// Takes recovery settings out of postgresql.auto.conf, where they would override the agent's (CFG-261).
+    /// Removes recovery settings from postgresql.auto.conf, where they would override the agent's (CFG-261).
     func stripAutomaticConfiguration() throws(FileError) -> Bool {
         let path = files.automaticConfiguration
         guard let text = try? FileReading.text(path, limit: Self.limit) else { return false }

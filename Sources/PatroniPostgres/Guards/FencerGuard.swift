@@ -1,4 +1,4 @@
-// The fencer as the guard of the lease: keeps it running, and tells it the deadline and which postmaster it is to end.
+// Enforces the lease with the fencer process: keeps it running and passes it the deadline and the postmaster to kill.
 
 import Logging
 import PatroniConfiguration
@@ -9,35 +9,36 @@ import PatroniSupport
 import Synchronization
 import SystemPackage
 
-/// Starts another fencer when one is killed.
+/// Supervises the fencer and restarts it if it is killed.
 ///
-/// With `fencer.mode: off` a fencer runs only while a promotion is pending. A request cannot be withdrawn, so without a fencer
-/// the server could open as a primary long after both its agent and its lease are gone.
+/// With `fencer.mode: off`, a fencer runs only while a promotion is pending. A promotion request cannot be withdrawn,
+/// so without a fencer the server could become a primary long after its agent has died and its lease has expired.
 final class FencerGuard: Sendable {
     private struct State {
         var fencer: Fencer?
-        /// Why there is no fencer.
+        /// The reason why the fencer could not be started.
         var problem: String?
-        /// The postmaster that the fencer is to end.
+        /// The postmaster that the fencer kills when the lease expires.
         var server: ProcessHandle?
-        /// Why it is not known whether there is a postmaster: then it can't be ended, either.
+        /// The reason why it is unknown whether a postmaster exists. Such a postmaster cannot be fenced.
         var doubt: String?
-        /// The problem that the agent's log has reported already.
+        /// The most recent warning, so that it is logged only once.
         var complaint: String?
-        /// What an earlier agent's fencer has done, until the loop has read it.
+        /// A fencing event from a previous fencer that the HA loop has not read yet.
         var news: Fencer.Strike?
-        /// Whether a fencer has to run.
+        /// Whether a fencer must be running.
         var isWanted = true
-        /// The last limit from the agent; nil until it has set one.
+        /// The most recent write limit, or nil until the agent has set one.
         var limit: LeaderLease.Limit?
 
-        /// The fencer has yet to look for its postmaster.
+        /// Whether the fencer has yet to confirm that it can see the postmaster.
         var isUnproven: Bool { server?.hasExited == false && fencer?.hasEnded == false && fencer?.seesServer == nil }
 
-        /// There is a postmaster, or may be one, that the fencer couldn't end.
+        /// Whether a postmaster that the fencer cannot kill is running or might be running.
         var isBlind: Bool { doubt != nil || fencer?.seesServer == false && server?.hasExited == false }
 
-        /// Why PostgreSQL would not be ended in time. A fencer that can't see the postmaster can't end it, so it counts as none.
+        /// The reason why PostgreSQL would not be fenced in time. A fencer that cannot see the postmaster counts as
+        /// absent.
         var gap: String? {
             if let problem { return "no fencer: \(problem)" }
             if fencer?.hasEnded == true { return "the fencer is gone" }
@@ -53,7 +54,8 @@ final class FencerGuard: Sendable {
     private let log: Logger
     private let state = Mutex(State())
 
-    /// `search`: whether a server runs already. Blocking: looks for an earlier agent's fencer and replaces it.
+    /// Creates the guard and replaces any fencer that an earlier agent left running. `search` is the result of
+    /// searching for a running server. This call blocks.
     init(_ mode: FencerMode, dataDirectory: FilePath, search: PostmasterSearch, log: Logger) {
         directory = dataDirectory
         isRequired = mode == .required
@@ -70,7 +72,7 @@ final class FencerGuard: Sendable {
         }
     }
 
-    /// Starts or ends the fencer if `fencer.mode` is off.
+    /// Starts or stops the fencer if `fencer.mode` is off.
     func setPromotionPending(_ isPending: Bool) {
         guard isOff else { return }
         state.withLock { state in
@@ -98,7 +100,7 @@ final class FencerGuard: Sendable {
 
     func holdsWrites(from moment: Moment?) { state.withLock { $0.fencer?.expectHold(from: moment) } }
 
-    /// Called for every postmaster as soon as it exists.
+    /// Passes a postmaster to the fencer. Call this for every postmaster as soon as it exists.
     func guards(_ server: ProcessHandle) {
         state.withLock { state in
             state.server = server
@@ -106,10 +108,11 @@ final class FencerGuard: Sendable {
         }
     }
 
-    /// Why it is not known whether PostgreSQL runs; nil: it is.
+    /// Records why it is unknown whether PostgreSQL is running. Pass nil if its state is known.
     func doubts(_ why: String?) { state.withLock { $0.doubt = why } }
 
-    /// Nil unless a fencer is required. One that was just told of its postmaster gets a moment to find it.
+    /// The reason why a required fencer is not working, or nil if it works or is optional. A fencer that has just been
+    /// given its postmaster has up to one second to find it.
     var obstacle: String? {
         get async {
             guard isRequired else { return nil }
@@ -125,7 +128,8 @@ final class FencerGuard: Sendable {
         }
     }
 
-    /// Nil unless a fencer is required: a server that it can't end must not go on as a primary.
+    /// The reason why a required fencer cannot kill the server, which must then not remain a primary. It is nil if the
+    /// fencer is optional.
     var defect: String? {
         guard isRequired else { return nil }
         return state.withLock { state in
@@ -133,7 +137,7 @@ final class FencerGuard: Sendable {
         }
     }
 
-    /// Why there is no working fencer.
+    /// The reason why no fencer is working, or nil if one is.
     var gap: String? { isOff ? "fencer.mode is off" : state.withLock { $0.gap } }
 
     func newStrike() -> GuardStrike? {

@@ -1,4 +1,4 @@
-// All guards of this member's lease, as one guard.
+// Combines the fencer and the watchdog into a single lease guard.
 
 import Logging
 import PatroniClusterModel
@@ -7,12 +7,12 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// The fencer ends PostgreSQL, the watchdog device resets the machine. Both get the same deadline.
+/// Passes the same deadline to the fencer, which kills PostgreSQL, and to the watchdog device, which resets the node.
 package struct LeaseGuards: LeaseGuard {
     let fencer: FencerGuard
     private let watchdog: WatchdogGuard
 
-    /// The fencer learns of a server that an earlier agent has left running as soon as it starts.
+    /// Creates the guards. If an earlier agent left a server running, the fencer covers it from the start.
     package init(_ configuration: AgentConfiguration, _ cluster: ClusterSettings, time: any TimeSource) async {
         let postgres = configuration.postgres
         let search = await Postmaster.find(
@@ -29,10 +29,10 @@ package struct LeaseGuards: LeaseGuard {
         }
     }
 
-    /// Why the agent must not even start; nil: it may.
+    /// The reason why the agent must not start, or nil if it may.
     package var obstacleToStart: String? { get async { await fencer.obstacle } }
 
-    /// Called when the agent ends.
+    /// Shuts down the watchdog guard. Call this before the agent exits.
     package func finish() async { await watchdog.finish() }
 
     package func allowWrites(until end: Moment?) { fencer.allowWrites(until: end) }
@@ -55,12 +55,13 @@ package struct LeaseGuards: LeaseGuard {
         Self.summary(fencer: fencer.gap, watchdog: watchdog.gap)
     }
 
-    /// Why the watchdog device couldn't be used, as far as that can be told without starting it.
+    /// Returns the reason why the watchdog device is unusable, as far as that can be determined without activating it.
     package static func problem(with watchdog: WatchdogSettings, _ cluster: ClusterSettings) -> WatchdogProblem? {
         WatchdogOrder(watchdog, cluster).problem
     }
 
-    /// `fencer`, `watchdog`: why that guard doesn't work; nil: it does.
+    /// Lists the working guards. `fencer` and `watchdog` are the reasons why each guard is not working, or nil if it
+    /// works.
     package static func summary(fencer: String?, watchdog: String?) -> String {
         let names = [fencer == nil ? "fencer" : nil, watchdog == nil ? "watchdog" : nil].compactMap(\.self)
         if !names.isEmpty { return names.joined(separator: ", ") }

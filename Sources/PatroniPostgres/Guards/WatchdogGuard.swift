@@ -1,4 +1,5 @@
-// The watchdog device as a guard of the lease: fed on a thread of its own, as hardware may be slow.
+// Enforces the lease with the watchdog device. Keepalives are sent from a dedicated thread, because the hardware can be
+// slow.
 
 import Logging
 import PatroniClusterModel
@@ -8,18 +9,19 @@ import PatroniPorts
 import PatroniSupport
 import Synchronization
 
-/// Resets the machine when neither the agent nor the fencer has stopped a primary in time.
+/// Resets the node if neither the agent nor the fencer has stopped a primary in time.
 actor WatchdogGuard {
     private struct Board {
         var order: WatchdogOrder
         var problem: WatchdogProblem?
-        /// Until then no device is started, so a renewed lease changes nothing. Nil while the device is tended.
+        /// The time until which activation is not retried, so that lease renewals have no effect. It is nil during an
+        /// update.
         var restsUntil: Moment?
     }
 
     private nonisolated let executor = ThreadExecutor()
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
-    /// The order to the device and its result, read and written without waiting for the device.
+    /// The desired state and the latest result, which can be accessed without waiting for the device.
     private nonisolated let board: Mutex<Board>
     private nonisolated let time: any TimeSource
     private nonisolated let log: Logger
@@ -27,7 +29,7 @@ actor WatchdogGuard {
     private var alarm: Alarm?
     private var alarmNumber = 0
 
-    /// Blocking, for as long as a look at the device's file takes.
+    /// Creates the guard. This call blocks while it checks the device file.
     init(_ settings: WatchdogSettings, _ cluster: ClusterSettings, time: any TimeSource, log: Logger) {
         let order = WatchdogOrder(settings, cluster)
         board = Mutex(Board(order: order, problem: order.problem))
@@ -39,7 +41,7 @@ actor WatchdogGuard {
     nonisolated func leads(until end: Moment?) {
         let isWaiting = board.withLock { board in
             defer { board.order.leadsUntil = end }
-            // When a device is required to lead, the agent has to know whether it is still there.
+            // If the leader requires a watchdog, every renewal must verify that the device is still available.
             if board.order.settings.mode == .required { return false }
             if let rest = board.restsUntil, time.now < rest { return true }
             return end == nil && board.order.leadsUntil == nil
@@ -52,7 +54,7 @@ actor WatchdogGuard {
         tendSoon()
     }
 
-    /// Each task carries out the order as it is when the task runs, so the tasks' sequence doesn't matter.
+    /// Schedules an update. Each task applies the target that is current when it runs, so their order does not matter.
     private nonisolated func tendSoon() { Task { await tend() } }
 
     private func tend() {
@@ -71,12 +73,13 @@ actor WatchdogGuard {
         }
     }
 
-    /// An alarm that was called off may ring all the same.
+    /// Runs an update unless the timer is stale. A cancelled timer can still fire.
     private func rings(_ number: Int) {
         if number == alarmNumber { tend() }
     }
 
-    /// When this returns the device has been started, or it is known why it can't be (HA-127).
+    /// Activates the device if necessary. The value is the reason why a required device could not be activated
+    /// (HA-127).
     nonisolated var obstacle: String? {
         get async {
             await tend()
@@ -91,10 +94,10 @@ actor WatchdogGuard {
         board.withLock { $0.order.settings.mode == .required ? $0.problem?.description : nil }
     }
 
-    /// Why the device guards nothing.
+    /// The reason why the watchdog provides no protection, or nil if it does.
     nonisolated var gap: String? { board.withLock { $0.problem?.saw } }
 
-    /// Called when the agent ends: the device must be told before the process is gone.
+    /// Updates the device one last time. Call this before the agent exits.
     func finish() {
         tend()
         alarm?.callOff()

@@ -1,4 +1,5 @@
-// Starts, feeds and stops the watchdog device (HA-291 to HA-296), and feeds one that can't be stopped as long as the agent lives.
+// Activates, feeds and disables the watchdog device (HA-291 to HA-296). A device that cannot be disabled is fed for as
+// long as the agent runs.
 
 import Logging
 import PatroniConfiguration
@@ -6,18 +7,18 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The device in its present state. Every call may take a while.
+/// The state of the watchdog device. Any method can block on the hardware.
 struct WatchdogKeeper {
-    /// After a failed start the device is left alone for this long, unless the settings change.
+    /// The delay before a failed activation is retried, unless the settings change.
     static let retryPause: Duration = .seconds(60)
 
     private var device: WatchdogDevice?
-    /// The order that the device was last set to.
+    /// The target that was most recently applied to the device.
     private var told: WatchdogOrder?
-    /// The next keepalive, if the lease is not renewed before.
+    /// The time of the next keepalive, unless the lease is renewed earlier.
     private var due: Moment?
     private var failure: (problem: WatchdogProblem, order: WatchdogOrder, at: Moment)?
-    /// Devices that guard nothing any more and can't be stopped: unfed they would reset a machine on which all is well.
+    /// Devices that are no longer needed but cannot be disabled. Without keepalives they would reset a healthy node.
     private var idle: [WatchdogDevice] = []
     private var idleDue: Moment?
     private let log: Logger
@@ -33,16 +34,18 @@ struct WatchdogKeeper {
         self.open = open
     }
 
-    /// The device is counting, and resets the machine when the lease ends.
+    /// Whether the device is armed and will reset the node when the lease expires.
     var isCounting: Bool { device != nil }
 
-    /// Does what is due, and returns when it has to be called again if nothing changes before.
+    /// Performs the work that is due. Returns the time of the next required call, assuming that the target does not
+    /// change.
     mutating func tend(_ order: WatchdogOrder, at now: Moment) -> Moment? {
         let next = guardLease(order, at: now)
         return [next, feedIdle(at: now)].compactMap(\.self).min()
     }
 
-    /// The agent ends. A device that can't be stopped gets a last keepalive, so that the next agent has as much time as possible.
+    /// Prepares for the agent's exit. A device that cannot be disabled gets a final keepalive, to give the next agent
+    /// as much time as possible.
     mutating func finish() {
         for device in idle {
             try? device.keepAlive()
@@ -72,7 +75,7 @@ struct WatchdogKeeper {
             stop()
             return nil
         }
-        // The lease is as good as over. The next leader relies on the timeout that the device was last told.
+        // The lease is about to expire. The next leader relies on the timeout that was last set on the device.
         guard order.timeout(at: now, until: end) >= 1 else { return nil }
         if isWaiting(order, now) { return nil }
         do throws(WatchdogProblem) {
@@ -85,13 +88,14 @@ struct WatchdogKeeper {
         }
     }
 
-    /// Why no device guards the lease, or could; nil: one does.
+    /// Returns the reason why no device protects or can protect the lease, or nil if there is no problem.
     func problem(_ order: WatchdogOrder, at now: Moment) -> WatchdogProblem? {
         if device != nil { return nil }
         return isWaiting(order, now) ? failure?.problem : order.problem
     }
 
-    /// When the device is tried again after a failed start; nil: it runs, or nothing has failed with these settings.
+    /// Returns the time at which a failed activation is retried, or nil if the device is active or has not failed with
+    /// these settings.
     func nextStart(_ order: WatchdogOrder) -> Moment? {
         guard device == nil, let failure, failure.order.isLike(order) else { return nil }
         return failure.at + Self.retryPause
@@ -126,7 +130,7 @@ struct WatchdogKeeper {
         return device
     }
 
-    /// A driver may have a timeout of its own (HA-295).
+    /// Checks the device's actual timeout, because a driver can impose its own (HA-295).
     private func judge(_ device: WatchdogDevice, _ order: WatchdogOrder) throws(WatchdogProblem) {
         if device.timeout < order.loopWait {
             throw WatchdogProblem(
@@ -151,12 +155,12 @@ struct WatchdogKeeper {
         let isRenewed = told?.leadsUntil != end
         if !isRenewed, due.map({ now < $0 }) ?? true { return due }
         let seconds = order.timeout(at: now, until: end)
-        // New settings count from the next renewal on, as they do for the lease (HA-296).
+        // New settings take effect at the next renewal, as they do for the lease (HA-296).
         if isRenewed, device.takesTimeout, seconds != device.timeout {
             try Self.trying(order) { () throws(FileError) in try device.setTimeout(seconds) }
             self.device = device
         }
-        // A renewal always sends a keepalive: the timeout is short enough, or the device has no other.
+        // A renewal always sends a keepalive, because the timeout is either short enough or cannot be changed.
         if isRenewed || KeepaliveTiming.isSafe(at: now, timeout: device.timeout, until: end) {
             try Self.trying(order) { () throws(FileError) in try device.keepAlive() }
         }
@@ -172,7 +176,7 @@ struct WatchdogKeeper {
         return due
     }
 
-    /// Nothing here accepts writes any more, or the device is no longer wanted (HA-293, HA-294).
+    /// Disables the device, because this node no longer accepts writes or the watchdog was turned off (HA-293, HA-294).
     private mutating func stop() {
         guard let device else { return }
         (self.device, told) = (nil, nil)
@@ -189,7 +193,7 @@ struct WatchdogKeeper {
         do throws(FileError) { try device.stop() } catch { log.error("Error while disabling watchdog: \(error)") }
     }
 
-    /// Each problem is reported once. With a device that is optional its absence is no warning (HA-299).
+    /// Logs each problem once. The absence of an optional device is logged at debug level (HA-299).
     private mutating func report(_ problem: WatchdogProblem, _ order: WatchdogOrder, _ now: Moment) {
         let isNews = failure?.problem != problem
         failure = (problem, order, now)
@@ -210,7 +214,7 @@ struct WatchdogKeeper {
 }
 
 extension WatchdogOrder {
-    /// Equal apart from the lease.
+    /// Returns whether the targets are equal except for the lease.
     func isLike(_ other: WatchdogOrder) -> Bool {
         settings == other.settings && ttl == other.ttl && loopWait == other.loopWait
     }

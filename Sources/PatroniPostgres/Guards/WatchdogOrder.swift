@@ -1,11 +1,11 @@
-// What the watchdog device is wanted for, and the arithmetic of its timeout (HA-290).
+// The desired state of the watchdog device, and the calculation of its timeout (HA-290).
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// What is wrong with a watchdog, and what to do.
+/// A problem with the watchdog, and how to fix it.
 package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertible {
     package var saw: String
     package var remedy: String
@@ -13,12 +13,12 @@ package struct WatchdogProblem: Error, Sendable, Hashable, CustomStringConvertib
     package var description: String { "\(saw); \(remedy)" }
 }
 
-/// Until when this member leads, and how the device is to be used until then.
+/// The expiry of this member's lease, and the watchdog settings that apply until then.
 struct WatchdogOrder: Sendable, Equatable {
     var settings: WatchdogSettings
     var ttl: Int
     var loopWait: Int
-    /// Nil: nothing here accepts writes, so nothing has to reset the machine.
+    /// The expiry of the lease, or nil if this node does not accept writes and needs no watchdog.
     var leadsUntil: Moment?
 
     init(_ settings: WatchdogSettings, _ cluster: ClusterSettings, leadsUntil: Moment? = nil) {
@@ -28,12 +28,12 @@ struct WatchdogOrder: Sendable, Equatable {
         self.leadsUntil = leadsUntil
     }
 
-    /// How long the device waits for a keepalive.
+    /// The number of seconds without a keepalive after which the device resets the node.
     var timeout: Int { settings.safetyMargin.map { ttl - $0 } ?? ttl / 2 }
-    /// What a turn may take beyond `loop_wait` before the machine is reset.
+    /// The number of seconds by which an HA cycle can exceed `loop_wait` before the node is reset.
     var slack: Int { timeout - loopWait }
 
-    /// Nil: no such driver.
+    /// The device driver, or nil if the configured driver is unknown.
     var driver: WatchdogDevice.Driver? {
         switch settings.driver {
         case .linux: .linux
@@ -42,7 +42,7 @@ struct WatchdogOrder: Sendable, Equatable {
         }
     }
 
-    /// Why the device can't be used, as far as that can be told without starting it (HA-298).
+    /// The reason why the device is unusable, as far as that can be determined without activating it (HA-298).
     var problem: WatchdogProblem? {
         if settings.mode == .off { return WatchdogProblem(saw: "watchdog.mode is off", remedy: "set it to automatic") }
         guard driver != nil else {
@@ -60,27 +60,29 @@ struct WatchdogOrder: Sendable, Equatable {
         }
     }
 
-    /// The device counts from a keepalive, the lease from before its renewal was sent. However long the store took to answer, and
-    /// however small the margin is, the machine has to be reset before the lease ends.
+    /// Returns a timeout that resets the node before the lease expires, regardless of DCS latency and the safety
+    /// margin. The device's timer starts at a keepalive, but the lease starts before its renewal was sent.
     func timeout(at now: Moment, until end: Moment) -> Int { min(timeout, Int((end - now).wholeSeconds)) }
 }
 
-/// Keepalives between two renewals of the lease.
+/// Schedules keepalives between two lease renewals.
 enum KeepaliveTiming {
-    /// The machine is reset this long before the lease ends.
+    /// How long before the lease expires the node is reset.
     static let reserve: Duration = .milliseconds(500)
-    /// An alarm may ring this much too late.
+    /// The delay with which a timer is allowed to fire.
     private static let patience: Duration = .milliseconds(250)
 
-    /// After this moment a keepalive would let the machine outlive the lease.
+    /// Returns the time of the last safe keepalive. A later one would keep the node running after the lease has
+    /// expired.
     static func latest(timeout: Int, until end: Moment) -> Moment { end - .seconds(Int64(timeout)) - reserve }
 
     static func isSafe(at now: Moment, timeout: Int, until end: Moment) -> Bool {
         now <= latest(timeout: timeout, until: end) + patience
     }
 
-    /// The next keepalive, if the lease is not renewed before: often enough for a short timeout, and at the last safe
-    /// moment, so that the agent has all of its lease for stopping PostgreSQL. Nil: there is none.
+    /// Returns the time of the next keepalive if the lease is not renewed first, or nil if no keepalive is safe.
+    /// Keepalives are sent every half timeout and at the last safe moment, so that the agent has its whole lease to
+    /// stop PostgreSQL.
     static func next(after now: Moment, timeout: Int, until end: Moment) -> Moment? {
         let latest = latest(timeout: timeout, until: end)
         return now < latest ? min(latest, now + .seconds(Int64(timeout)) / 2) : nil

@@ -1,4 +1,4 @@
-// Where the WAL of a cleanly stopped primary ends.
+// Finds the end of the WAL of a primary that was shut down cleanly.
 
 import PatroniClusterModel
 import PatroniHA
@@ -7,11 +7,11 @@ import PatroniSupport
 import SystemPackage
 
 extension ControlDataReader {
-    /// The shutdown checkpoint that `data` speaks of; nil unless a primary was shut down cleanly (HA-320).
+    /// Returns the shutdown checkpoint recorded in `data`, or nil unless a primary was shut down cleanly (HA-320).
     package func shutdownCheckpoint(_ data: ControlData, by deadline: Moment) async -> ShutdownCheckpoint? {
         guard data.state == .shutDown, let location = data.checkpoint, let timeline = data.timeline else { return nil }
-        // With archiving on, the server switches to a new segment first, and the checkpoint is the first record
-        // there. Anywhere else there was no switch, and no program needs to be asked; segments have at least 1 MiB.
+        // If archiving is on, the server switches segments first, so the checkpoint is the first record of a segment.
+        // At any other offset there was no switch, and pg_waldump is not needed. Segments are at least 1 MiB.
         guard location.rawValue % Self.smallestSegment == Self.segmentHeader,
             let checkpoint = await record(at: location, timeline, by: deadline), checkpoint.manager == "XLOG",
             checkpoint.description.hasPrefix("CHECKPOINT_SHUTDOWN"),
@@ -22,7 +22,7 @@ extension ControlDataReader {
     }
 
     private static let smallestSegment: UInt64 = 1 << 20
-    /// What stands before the first record of a segment.
+    /// The size of the page header that precedes the first record of a segment.
     private static let segmentHeader: UInt64 = 40
 
     private func record(at position: LSN, _ timeline: Timeline, by deadline: Moment) async -> WALRecord? {
@@ -35,14 +35,14 @@ extension ControlDataReader {
     }
 }
 
-/// One line of pg_waldump.
+/// One line of pg_waldump output.
 struct WALRecord: Sendable, Hashable {
     var manager: String
     var position: LSN
     var previous: LSN
     var description: String
 
-    /// Reads `rmgr: XLOG  len (rec/tot): …, lsn: 0/16B3740, prev 0/16B3708, … desc: CHECKPOINT_SHUTDOWN …`.
+    /// Parses `rmgr: XLOG  len (rec/tot): …, lsn: 0/16B3740, prev 0/16B3708, … desc: CHECKPOINT_SHUTDOWN …`.
     init?(_ line: String) {
         func word(after label: String) -> String? {
             line.firstRange(of: label).map { found in

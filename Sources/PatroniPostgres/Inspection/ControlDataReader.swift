@@ -1,17 +1,19 @@
-// What is in the data directory: nothing, something unreadable, or a cluster with its control data.
+// Determines whether the data directory is empty, is unreadable or contains a cluster, and reads the cluster's control
+// data.
 
 import PatroniClusterModel
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Control data that could not be read, and why.
+/// The reason why the control data could not be read.
 package struct ControlDataError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }
 }
 
-/// Reads `global/pg_control`: directly when we know its layout, which takes microseconds, else by pg_controldata.
+/// Reads `global/pg_control`. A file with a known layout is parsed directly, which takes microseconds. Otherwise
+/// pg_controldata is used.
 package struct ControlDataReader: Sendable {
     package var dataDirectory: FilePath
     package var programs: PostgresPrograms
@@ -23,7 +25,7 @@ package struct ControlDataReader: Sendable {
         self.time = time
     }
 
-    /// Looks at the data directory before anything is decided about it.
+    /// Classifies the contents of the data directory.
     package func inspect(by deadline: Moment) async -> DataDirectory {
         let directory = dataDirectory
         let look = await offPool(by: deadline) { () -> Look in Self.look(at: directory) }
@@ -39,11 +41,11 @@ package struct ControlDataReader: Sendable {
         }
     }
 
-    /// The control data. Fails when there is none, or it is damaged.
+    /// Reads the control data. Throws if it is missing or damaged.
     package func read(by deadline: Moment) async throws(ControlDataError) -> ControlData {
         let path = dataDirectory.appending("global/pg_control")
         var reason = "\(path) could not be read in time"
-        // The server may be writing the file while we read: then the checksum is wrong for a moment.
+        // The checksum can be wrong briefly if the server is writing the file, so the read is retried.
         for attempt in 0..<5 {
             if attempt > 0 { await time.sleep(until: min(deadline, time.now + .milliseconds(10))) }
             let directory = dataDirectory
@@ -59,13 +61,13 @@ package struct ControlDataReader: Sendable {
             case nil: throw ControlDataError(reason)
             }
         }
-        // Perhaps the layout of another kind of machine: pg_controldata reads it.
+        // The file might have the layout of another architecture, so pg_controldata is tried.
         do throws(ControlDataError) { return try await readByProgram(by: deadline) } catch {
             throw ControlDataError("\(reason); \(error)")
         }
     }
 
-    /// Blocking.
+    /// Parses the control file directly. This call blocks.
     private static func readNow(_ directory: FilePath) -> Result<ControlData, ControlFile.Problem> {
         do throws(FileError) {
             let found = ControlFile.parse(try FileReading.bytes(directory.appending("global/pg_control"), limit: 16384))
@@ -75,20 +77,21 @@ package struct ControlDataReader: Sendable {
         }
     }
 
-    /// Until its first start the control file of a copy says what was true of the source. Blocking.
+    /// Returns whether the directory is a base backup that has never been started. Its control file still shows the
+    /// state of the source server. This call blocks.
     private static func isUnstartedCopy(_ directory: FilePath, _ control: ControlData) -> Bool {
         control.state == .inProduction && FileReading.exists(directory.appending("backup_label"))
             && !FileReading.exists(directory.appending("postmaster.pid"))
     }
 
-    /// Everything that pg_controldata prints, label and value, in its order (HA-082).
+    /// Returns all labels and values that pg_controldata prints, in order (HA-082).
     package func report(by deadline: Moment) async throws(ControlDataError) -> [(label: String, value: String)] {
         let result: ProgramResult
         do throws(ProgramError) {
             result = try await programs.run(.controlData, [dataDirectory.string], english: true, by: deadline)
         } catch { throw ControlDataError(error.description) }
         guard result.isSuccess else { throw ControlDataError("pg_controldata: \(result.complaint)") }
-        // pg_controldata shows the values all the same, but PostgreSQL refuses to start with them.
+        // pg_controldata prints the values despite a wrong checksum, but PostgreSQL refuses to start.
         if (result.output + result.errorOutput).contains("CRC checksum does not match") {
             throw ControlDataError("pg_controldata finds a wrong checksum in \(dataDirectory)/global/pg_control")
         }
@@ -111,13 +114,14 @@ package struct ControlDataReader: Sendable {
     }
 
     private enum Look: Sendable {
-        /// Nearly always: then one visit to the disk is all.
+        /// The directory contains a cluster. This is the common case and needs only one disk access.
         case holds(ControlData)
         case empty, holdsFiles
         case inaccessible(String)
     }
 
-    /// Hidden files and `lost+found` don't count: a fresh mount has them. Nor do the remains of a copy that broke with its agent.
+    /// Classifies the directory. Hidden files and `lost+found` are ignored, because a new volume has them. The remains
+    /// of an interrupted clone also count as empty.
     private static func look(at directory: FilePath) -> Look {
         if UnfinishedCopy.isIn(directory) { return .empty }
         if case .success(let data) = readNow(directory) { return .holds(data) }
@@ -133,7 +137,8 @@ package struct ControlDataReader: Sendable {
         }
     }
 
-    /// A file that can't be read, as it has another owner or mode, is no damaged one: no new copy is needed. Blocking.
+    /// Returns the error that prevents reading the file. A file with the wrong owner or mode is not damaged, so the
+    /// member does not need to be reinitialized. This call blocks.
     private static func obstacle(to file: FilePath) -> String? {
         do throws(FileError) {
             _ = try FileReading.part(of: file, from: 0, count: 1)
@@ -149,7 +154,7 @@ extension ControlData {
         return copy
     }
 
-    /// Reads pg_controldata's English labels.
+    /// Parses pg_controldata output with English labels.
     init?(controlDataLines lines: [String: String]) {
         guard let identifier = lines["Database system identifier"].flatMap(SystemIdentifier.init),
             let state = lines["Database cluster state"].flatMap(ControlState.init(rawValue:))
@@ -168,12 +173,13 @@ extension ControlData {
     }
 }
 
-/// PostgreSQL's version as the data directory states it.
+/// Reads the PostgreSQL version of a data directory.
 package enum DataDirectoryVersion {
-    /// The major version, e.g. 15; nil when `PG_VERSION` is missing or odd (HA-319, HA-390). Blocking.
+    /// Returns the major version, such as 15, or nil if `PG_VERSION` is missing or invalid (HA-319, HA-390). This call
+    /// blocks.
     package static func read(_ dataDirectory: FilePath) -> Int? {
         guard let text = try? FileReading.text(dataDirectory.appending("PG_VERSION"), limit: 64) else { return nil }
-        // Before 10 two numbers made a major version, as in 9.6.
+        // Before PostgreSQL 10, the major version had two parts, as in 9.6.
         return Int(text.trimmed.prefix { $0 != "." })
     }
 }

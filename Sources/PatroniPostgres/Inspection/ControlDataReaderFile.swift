@@ -1,9 +1,9 @@
-// The layout of global/pg_control, little-endian 64-bit, as PostgreSQL 13 to 19 write it.
+// The layout of global/pg_control for PostgreSQL 13 to 19 on little-endian 64-bit platforms.
 
 import PatroniClusterModel
 import PatroniWAL
 
-/// Reads the file's bytes.
+/// Parses the binary control file.
 enum ControlFile {
     enum Problem: Error, Sendable, Hashable {
         case file(String)
@@ -12,7 +12,7 @@ enum ControlFile {
         case malformed
     }
 
-    /// Where the fields stand that no version has moved.
+    /// The offsets of the fields that are the same in all versions.
     private enum Offset {
         static let systemIdentifier = 0
         static let version = 8
@@ -21,23 +21,23 @@ enum ControlFile {
         static let checkpointTimeline = 48
     }
 
-    /// Where the fields stand that some version has moved.
+    /// The offsets of the fields that differ between versions.
     private struct Layout {
         var minimumRecoveryEnd = 136
         var minimumRecoveryTimeline: Int { minimumRecoveryEnd + 8 }
         var walLogHints = 176
         var dataChecksums = 252
-        /// Covers everything before it.
+        /// The offset of the CRC, which covers all preceding bytes.
         var checksum: Int
     }
 
-    /// By pg_control_version. What is missing here is left to pg_controldata.
+    /// The layouts, keyed by `pg_control_version`. Other versions are read with pg_controldata.
     private static let layouts: [UInt32: Layout] = [
         1300: Layout(checksum: 288), 1700: Layout(checksum: 288), 1800: Layout(checksum: 292),
         1905: Layout(minimumRecoveryEnd: 144, walLogHints: 184, dataChecksums: 268, checksum: 308),
     ]
 
-    /// DBState, in its order.
+    /// The values of PostgreSQL's `DBState` enum, in order.
     private static let states: [ControlState] = [
         .startingUp, .shutDown, .shutDownInRecovery, .shuttingDown, .inCrashRecovery, .inArchiveRecovery, .inProduction,
     ]

@@ -4,14 +4,14 @@ import Glibc
 import SystemPackage
 
 enum FullVolume {
-    /// One WAL segment of the default size. PostgreSQL deletes a segment that it could not fill, so a volume on which it has
-    /// failed can have almost this much free space.
+    /// The size of one default WAL segment. PostgreSQL deletes a segment that it could not fill, so a volume that it
+    /// failed to write to can have almost this much free space.
     static let minimumFreeSpace: UInt64 = 16 << 20
 
-    /// The data directory or its `pg_wal`, whichever is on a full volume; nil if neither is. Blocking.
+    /// Returns the data directory or its `pg_wal` if that is on a full volume, and otherwise nil. This call blocks.
     static func find(_ files: ServerFiles) -> FilePath? { [files.data, files.wal].first(where: isFull) }
 
-    /// Whether an error message of PostgreSQL, one of its tools or the agent reports ENOSPC or EDQUOT.
+    /// Returns whether an error message from PostgreSQL, one of its tools or the agent reports ENOSPC or EDQUOT.
     static func isReported(in message: String) -> Bool {
         message.contains("No space left on device") || message.contains("quota exceeded")
     }

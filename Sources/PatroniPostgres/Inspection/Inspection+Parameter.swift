@@ -1,10 +1,10 @@
-// One parameter of the running server, with everything that sets it.
+// Queries the value of one parameter on the running server, and every source that sets it.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension Inspection {
-    /// Nil: PostgreSQL knows no such parameter.
+    /// Returns the parameter's value and sources, or nil if PostgreSQL has no such parameter.
     func parameter(_ name: String, by deadline: Moment) async throws(SQLError) -> ParameterReading? {
         let rows = try await query(
             """
@@ -28,7 +28,7 @@ extension Inspection {
             ParameterNumber.shown(text ?? "", type: row["vartype"] ?? "", unit: row["unit"])
         }
         let files = entries.map { ParameterReading.Entry(file: $0[0] ?? "", value: $0[1] ?? "") }
-        // The agent's connection has some settings of its own, which mean nothing to others.
+        // The agent's session overrides some settings, and those values do not apply to other clients.
         let isOurs = ["client", "session", "user", "database", "database user"].contains(row["source"] ?? "")
         let value = isOurs ? files.last?.value ?? shown(row["boot_val"]) : row["value"] ?? ""
         return ParameterReading(

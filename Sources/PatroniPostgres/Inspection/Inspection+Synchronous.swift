@@ -1,4 +1,4 @@
-// What the primary says about its synchronous standbys.
+// Queries the primary for the state of its synchronous standbys.
 
 import PatroniClusterModel
 import PatroniHA
@@ -6,7 +6,8 @@ import PatroniPlatform
 import PatroniSupport
 
 extension Inspection {
-    /// The names and the position are asked first: a standby that reaches the position later has all WAL from before it (HA-182).
+    /// Queries the standby names and the flush LSN. It runs first, so a standby that later reaches this LSN has all WAL
+    /// written before it (HA-182).
     private static let settings = PreparedStatement(
         "patroni_synchronous",
         """
@@ -14,7 +15,7 @@ extension Inspection {
          pg_current_wal_flush_lsn() AS position, current_setting('server_version_num')::int >= 100000 AS any
         """)
 
-    /// With the slot that each standby holds: its name is only what it calls itself.
+    /// Queries the WAL senders together with their slots, because any client can choose its `application_name`.
     private static let streams = PreparedStatement(
         "patroni_streams",
         """
@@ -24,7 +25,7 @@ extension Inspection {
          FROM pg_stat_get_wal_senders() AS w, pg_stat_get_activity(w.pid) AS a ORDER BY a.backend_start, w.pid
         """)
 
-    /// Fails on a standby.
+    /// Returns the state of synchronous replication. Throws on a replica.
     func synchronousStatus(by deadline: Moment) async throws(SQLError) -> SynchronousStatus {
         let row = try await query(Self.settings, by: deadline).first
         let streams = try await query(Self.streams, by: deadline).map(StandbyStream.init)

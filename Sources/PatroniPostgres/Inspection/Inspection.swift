@@ -1,12 +1,12 @@
-// Asking the local server how it is: one prepared query a turn.
+// Queries the status of the local server with one prepared statement per HA cycle.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Keeps one connection to the local server and asks it. Connects again by itself; closes nothing on errors that leave
-/// the connection good.
+/// Runs queries on a persistent connection to the local server. It reconnects automatically, and keeps the connection
+/// after errors that leave it usable.
 actor Inspection {
     private let purpose: ConnectionPurpose
     private let time: any TimeSource
@@ -14,28 +14,29 @@ actor Inspection {
     private var connection: SQLConnection?
     private let login: BackgroundLogin
     private var standbyTimeline: StandbyTimeline?
-    /// The newest timeline that this standby was seen on in the postmaster's life.
+    /// The newest timeline on which this replica has been observed since the postmaster started.
     private var newestTimeline: (timeline: Timeline, postmasterStart: WallTime)?
     private var writes = WriteWatch()
-    /// For how long the WAL of a primary has been waiting for the disk.
+    /// How long a primary's WAL has been waiting to be flushed.
     private var waiting: Duration?
-    /// Why the server last refused a login; nil: it accepted, or did not answer.
+    /// The reason why the server rejected the most recent login, or nil if it accepted it or did not respond.
     private(set) var refusal: LoginRefusal?
-    /// When the server last read its configuration files, by its last status.
+    /// The time at which the server last read its configuration files, as of the most recent status.
     private(set) var reloaded: WallTime?
-    /// How the last status query failed. Meaningful only after a status of `unresponsive`.
+    /// How the most recent status query failed. It is meaningful only after a status of `unresponsive`.
     private(set) var failure = StatusFailure.noResponse
-    /// `recovery_min_apply_delay` according to the last status; nil if replay is not delayed.
+    /// `recovery_min_apply_delay` as of the most recent status, or nil if replay is not delayed.
     private(set) var applyDelay: String?
 
-    /// Shorter than a status query's deadline, so that a locked catalog causes an error instead of silence.
+    /// Sets a lock timeout shorter than the status query's deadline, so that a locked catalog causes an error instead
+    /// of a hang.
     private static let lockTimeout = "SET lock_timeout = 1000"
 
     private struct StandbyTimeline {
         var timeline: Timeline
-        /// What the WAL receiver received on when the timeline was asked for.
+        /// The WAL receiver's timeline at the time of the query.
         var received: Timeline?
-        /// The timeline of the last checkpoint, which moves on when the WAL comes from an archive (HA-224).
+        /// The timeline of the latest checkpoint, which advances if WAL is restored from an archive (HA-224).
         var checkpoint: Timeline?
         var postmasterStart: WallTime?
     }
@@ -47,29 +48,31 @@ actor Inspection {
         login = BackgroundLogin(setup: Self.lockTimeout, time: time)
     }
 
-    /// New settings count from the next connection on; the old one is closed when they reach the server differently.
+    /// Applies new settings to future connections. The current connection is closed if its connection string has
+    /// changed.
     func update(_ settings: PostgresSettings) {
         if settings.localConnection(purpose) != self.settings.localConnection(purpose) { connection = nil }
         self.settings = settings
     }
 
-    /// Lets go of the connection, e.g. before the server is stopped: a smart shutdown waits for it.
+    /// Closes the connection. Call this before stopping the server, because a smart shutdown waits for all connections.
     func close() async {
         connection = nil
         await login.cancel()
     }
 
-    // MARK: the status
+    // MARK: Status
 
-    /// The server's status by its own answers, without pg_isready (HA-039, HA-153). `leaderTimeline` is the timeline of
-    /// the cluster; a standby's own is asked for again as long as it differs (HA-321).
+    /// Queries the server's status without pg_isready (HA-039, HA-153). `leaderTimeline` is the cluster's timeline. A
+    /// replica's own timeline is queried again for as long as it differs (HA-321).
     func status(
         of postmaster: Postmaster?, leaderTimeline: Timeline? = nil, by deadline: Moment
     ) async -> ServerStatus {
         guard let postmaster, !postmaster.hasExited else { return .stopped }
         refusal = nil
         failure = .noResponse
-        // Before the first connection postmaster.pid is read: a server that starts would say no more than that file does.
+        // If there is no connection yet, postmaster.pid is checked first. A connection attempt to a starting server
+        // would provide no more information.
         if connection == nil, await postmaster.status(by: deadline) == .starting { return .starting }
         do throws(SQLError) {
             let server = try await running(leaderTimeline: leaderTimeline, by: deadline)
@@ -88,11 +91,11 @@ actor Inspection {
         }
     }
 
-    /// The status query's answer (HA-038). A connection that breaks meanwhile is replaced once.
+    /// Runs the status query (HA-038). If the connection is lost, the query is retried once on a new connection.
     func running(leaderTimeline: Timeline? = nil, by deadline: Moment) async throws(SQLError) -> RunningServer {
         let rows: [SQLRow]
         do throws(SQLError) { rows = try await query(StatusQuery.statement, by: deadline) } catch {
-            // The query only reads, so asking once more does no harm; the server may have been restarted just now.
+            // The query is read-only, so a retry is safe. The server might just have been restarted.
             guard case .connectionLost = error else { throw error }
             rows = try await query(StatusQuery.statement, by: deadline)
         }
@@ -115,12 +118,13 @@ actor Inspection {
         return server
     }
 
-    /// Why a primary that answers is of no use; nil: it can write, or has nothing to write.
+    /// Tests whether a primary with unflushed WAL can still write. Returns the problem, or nil if it can write or has
+    /// nothing to flush.
     private func writingProblem(by deadline: Moment) async -> String? {
         guard let waiting, waiting >= WriteWatch.patience else { return nil }
         do throws(SQLError) {
             let connection = try await SQLConnection.open(settings.localConnection(purpose), by: deadline, time: time)
-            // No standby has to confirm this write: whether replication works is another question.
+            // This write uses a local commit, because it tests storage and not replication.
             _ = try await connection.execute("SET synchronous_commit = local; \(Self.lockTimeout)", by: deadline)
             _ = try await connection.query(
                 "SELECT pg_catalog.pg_logical_emit_message(true, 'patroni', '')", by: deadline)
@@ -133,14 +137,14 @@ actor Inspection {
         }
     }
 
-    /// The walsenders, for the status page.
+    /// Returns the WAL senders for the status page.
     func walSenders(by deadline: Moment) async throws(SQLError) -> [WalSender] {
         try await query(WalSender.statement, by: deadline).map(WalSender.init)
     }
 
     // MARK: other queries on this connection
 
-    /// Runs a statement on the kept connection.
+    /// Runs a statement on the persistent connection.
     func query(
         _ sql: String, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
@@ -149,7 +153,7 @@ actor Inspection {
         }
     }
 
-    /// Runs a prepared statement on the kept connection.
+    /// Runs a prepared statement on the persistent connection.
     func query(
         _ statement: PreparedStatement, _ parameters: [String?] = [], by deadline: Moment
     ) async throws(SQLError) -> [SQLRow] {
@@ -161,7 +165,7 @@ actor Inspection {
     private func onConnection(
         by deadline: Moment, _ ask: (SQLConnection) async throws(SQLError) -> [SQLRow]
     ) async throws(SQLError) -> [SQLRow] {
-        // A connection from before a restart is closed by now, and says so.
+        // A connection from before a server restart throws `alreadyClosed` and is replaced.
         if let connection {
             do throws(SQLError) { return try await ask(connection) } catch { if error != .wasClosed { throw error } }
         }
@@ -170,10 +174,10 @@ actor Inspection {
         return try await ask(opened)
     }
 
-    // MARK: a standby's timeline
+    // MARK: Replica timeline
 
-    /// IDENTIFY_SYSTEM gives the timeline that is replayed. It costs a connection, so it is asked only when something
-    /// suggests a change, or as long as this standby is not on the leader's timeline.
+    /// Returns the timeline that a replica is replaying, from IDENTIFY_SYSTEM. That needs a new connection, so it runs
+    /// only if the timeline might have changed or differs from the leader's.
     private func standbyTimeline(
         _ answer: StatusQuery.Answer, leaderTimeline: Timeline?, by deadline: Moment
     ) async -> Timeline? {
@@ -185,7 +189,7 @@ actor Inspection {
         {
             return known.timeline
         }
-        // This must not cost the status itself: it gets part of the time that is left, and there is a second best answer.
+        // The lookup gets at most two seconds so that it cannot make the status query time out. A fallback follows.
         let patience = min(deadline, time.now + .seconds(2))
         for asSuperuser in [false, true] {
             guard
@@ -198,8 +202,8 @@ actor Inspection {
             if let start { newestTimeline = (system.timeline, start) }
             return system.timeline
         }
-        // The last checkpoint may lie before a promotion: judged by its timeline, a standby that has all WAL would never take over.
-        // Replay returns to no older timeline while PostgreSQL runs.
+        // The latest checkpoint can precede a promotion. If its timeline alone were used, a replica that has all WAL
+        // would never be promoted. Replay never returns to an older timeline while PostgreSQL is running.
         let seen = newestTimeline.flatMap { $0.postmasterStart == start ? $0.timeline : nil }
         let newest = [answer.receivedTimeline, answer.checkpointTimeline, seen].compactMap(\.self).max()
         if let newest, let start { newestTimeline = (newest, start) }

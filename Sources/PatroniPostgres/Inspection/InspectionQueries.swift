@@ -1,10 +1,11 @@
-// The status queries and the reading of their rows. The same SQL from PostgreSQL 13 to 19.
+// The status queries and the parsing of their rows. The same SQL works on PostgreSQL 13 to 19.
 
 import PatroniClusterModel
 import PatroniSupport
 
 enum StatusQuery {
-    /// Everything about WAL in one row; functions rather than views, as they skip permission checks and joins.
+    /// Returns the complete WAL state in one row. It calls functions instead of views, which avoids permission checks
+    /// and joins.
     static let statement = PreparedStatement(
         "patroni_status",
         """
@@ -27,14 +28,14 @@ enum StatusQuery {
 
     struct Answer {
         var server: RunningServer
-        /// The timeline that is being received; nil unless the receiver has heard of its upstream.
+        /// The timeline that is being received, or nil until the WAL receiver has had a message from its upstream.
         var receivedTimeline: Timeline?
         var checkpointTimeline: Timeline?
-        /// How far the WAL of a primary reaches in memory, on the disk or not.
+        /// The primary's WAL insert LSN, which includes WAL that is not yet on disk.
         var inserted: LSN?
-        /// When this session last read the configuration files.
+        /// The time at which this session last read the configuration files.
         var reloaded: WallTime?
-        /// `recovery_min_apply_delay` of a standby, with its unit; nil if replay is not delayed.
+        /// A replica's `recovery_min_apply_delay` with its unit, or nil if replay is not delayed.
         var applyDelay: String?
 
         init?(_ row: SQLRow) {

@@ -1,33 +1,35 @@
-// What is known of a running server that refuses this agent's login: its control file, its processes, a replication login.
+// Determines the state of a running server that rejects the agent's login, from its control file, its processes and a
+// replication connection.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// Replication has users, addresses and lines in pg_hba.conf of its own, so its login often still works. A primary is
-/// recognised without it, too; a standby whose position is not known can't be compared with others.
+/// Observes a server without a SQL connection. Replication connections often still work, because they have their own
+/// users, addresses and pg_hba.conf lines. A primary can be identified without one, but a replica with an unknown LSN
+/// cannot be compared with other members.
 struct ServerWithoutLogin: Sendable {
-    /// How the running server is reached.
+    /// The settings with which the running server is reachable.
     var settings: PostgresSettings
     var reader: ControlDataReader
     var postmaster: Postmaster
-    /// As in `server_version_num`.
+    /// The version in `server_version_num` format.
     var version: Int
-    /// What the same postmaster said while it accepted the agent's login.
+    /// The last status that the same postmaster reported while it accepted the agent's login.
     var last: RunningServer?
 
-    /// Nil: the server accepts no connections, or is a standby whose position is not known.
+    /// Returns the server's status, or nil if it is not accepting connections or is a replica with an unknown LSN.
     func look(_ refusal: LoginRefusal, by deadline: Moment, time: any TimeSource) async -> RunningServer? {
         guard await postmaster.status(by: deadline) == .ready, let control = try? await reader.read(by: deadline) else {
             return nil
         }
-        // The control file has one of these states before the server accepts its first connection.
+        // The control file reaches one of these states before the server accepts its first connection.
         guard control.state == .inProduction || control.state == .inArchiveRecovery else { return nil }
         let isPrimary = control.state == .inProduction
         let known = last?.isPrimary == isPrimary ? last : nil
         var identity = await identify(by: min(deadline, time.now + .milliseconds(500)), time)
-        // The login has reached another server.
+        // A different system identifier means that the connection reached another server.
         if identity?.systemIdentifier != control.systemIdentifier { identity = nil }
         if identity == nil, !isPrimary { return nil }
         let processes = await postmaster.children()
@@ -51,7 +53,7 @@ struct ServerWithoutLogin: Sendable {
         return server
     }
 
-    /// Over the agent's own replication login, else over the address that the other members use.
+    /// Runs IDENTIFY_SYSTEM over the local replication connection, and then over the address that other members use.
     private func identify(by deadline: Moment, _ time: any TimeSource) async -> SystemIdentity? {
         for connection in [
             settings.localReplicationConnection(), settings.replicationConnection(to: settings.connectAddress),

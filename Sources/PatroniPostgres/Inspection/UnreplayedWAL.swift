@@ -18,8 +18,8 @@ actor UnreplayedWAL {
         self.time = time
     }
 
-    /// Adds the end of `pg_wal` to the status of a replica whose received LSN is unknown. While the scan is running, the
-    /// replica counts as starting, so that it does not vote with a lower LSN.
+    /// Adds the end of `pg_wal` to the status of a replica whose received LSN is unknown. During the scan, the replica
+    /// is reported as starting, so that it does not enter an election with too low an LSN.
     nonisolated func adding(to status: ServerStatus, by deadline: Moment) async -> ServerStatus {
         guard var server = status.running, var progress = server.standby, let timeline = server.timeline,
             progress.received == nil || server.refusal != nil && !progress.isStreaming
@@ -32,7 +32,7 @@ actor UnreplayedWAL {
     }
 
     private func end(from position: LSN, on timeline: Timeline, postmasterStart: WallTime?) -> PendingAnswer<LSN> {
-        // Without the start time a finished scan might be that of an earlier postmaster.
+        // Without the start time, a completed scan might belong to an earlier postmaster.
         if let scan, scan.postmasterStart == postmasterStart, postmasterStart != nil || scan.end.given == nil {
             return scan.end
         }
@@ -44,11 +44,11 @@ actor UnreplayedWAL {
         return end
     }
 
-    /// The end of the last complete record that recovery would reach from `position`. Nil if there is none, or if the WAL
-    /// format is unknown. Blocking.
+    /// Returns the end of the last complete record that recovery would reach from `position`. Returns nil if there is
+    /// none or the WAL format is unknown. This call blocks.
     static func findEnd(in directory: FilePath, from position: LSN, on timeline: Timeline) -> LSN? {
         var candidates = [(timeline: timeline, start: position)]
-        // The receiver can have followed timeline switches that replay has not reached.
+        // The receiver might have followed timeline switches that replay has not reached.
         if let newest = HistoryFile.newest(in: directory),
             let place = newest.history.rows.firstIndex(where: { $0.timeline == timeline && $0.switchpoint >= position })
         {

@@ -1,4 +1,4 @@
-// The WAL files of a folder as one stretch of bytes. Blocking.
+// Presents the WAL segment files in a directory as one continuous byte stream. All functions block.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -8,7 +8,8 @@ import SystemPackage
 package struct WALFolder: WALSource, Sendable {
     package let path: FilePath
     package let header: WALFileHeader
-    /// The server's timeline and those before it, the newest first: a newer one's file begins with a copy of the older one's.
+    /// The server's timeline and its ancestors, newest first. The first segment of a timeline begins with a copy of its
+    /// parent's segment.
     private let timelines: [Timeline]
 
     package init(_ path: FilePath, timelines: [Timeline]) throws(WALProblem) {
@@ -19,7 +20,7 @@ package struct WALFolder: WALSource, Sendable {
             $0.utf8.count == 24 && WalArchiving.isSegment($0)
         }
         for file in files {
-            // Files that were made ahead are empty.
+            // Preallocated segments have no valid header.
             let first = (try? FileReading.part(of: path.appending(file), from: 0, count: WALFileHeader.size)) ?? []
             do throws(WALProblem) {
                 header = try WALFileHeader(first)
@@ -34,7 +35,7 @@ package struct WALFolder: WALSource, Sendable {
     package func segment(of position: LSN) -> UInt64 { position.rawValue / segmentSize }
     package func start(of segment: UInt64) -> LSN { LSN(segment * segmentSize) }
 
-    /// The name of the file that holds the segment; nil: it is gone.
+    /// Returns the name of the segment's file, or nil if it does not exist.
     package func file(of segment: UInt64) -> String? {
         let piece = WALPiece(start: start(of: segment), count: 0)
         return timelines.lazy.map { piece.file($0, segment: segmentSize) }.first {
@@ -42,14 +43,15 @@ package struct WALFolder: WALSource, Sendable {
         }
     }
 
-    /// A recycled segment has its new name, but its first page still has the old address.
+    /// Returns whether the segment has been written. A recycled segment has its new name, but its first page still has
+    /// the old address.
     func isInUse(_ segment: UInt64) -> Bool {
         let start = start(of: segment)
         return (try? WALFileHeader(bytes(from: start, count: WALFileHeader.size)))?.address == start
     }
 
-    /// The end of the last valid record at or after `position`, even if damage or a missing file lies before that record.
-    /// Nil if there is none. `position`: where a record begins.
+    /// Returns the end of the last valid record at or after `position`, even if damage or a missing file precedes that
+    /// record. Returns nil if there is none. `position` must be the start of a record.
     package func endOfLastRecord(from position: LSN) -> LSN? {
         let first = segment(of: position)
         let later = ((try? FileReading.names(in: path)) ?? []).compactMap(segment(named:)).filter { $0 > first }

@@ -1,16 +1,17 @@
-// A primary whose disk is dead goes on answering from memory. It shows in WAL that is not written any more.
+// Detects a primary whose storage has failed. Such a server still responds from memory, but its WAL is no longer
+// flushed.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Notices WAL that waits for the disk while nothing reaches it.
+/// Measures how long pending WAL has gone without any flush progress.
 struct WriteWatch: Sendable {
     private var flushed: LSN?
     private var since: Moment?
 
-    /// For how long WAL has been waiting without any of it being flushed; nil: none waits.
+    /// Records a sample. Returns how long WAL has been pending without flush progress, or nil if none is pending.
     mutating func look(flushed: LSN, inserted: LSN, at now: Moment) -> Duration? {
-        // A page's header counts as inserted before anything is written behind it.
+        // The insert LSN includes a page header before any record follows it, so a small difference is ignored.
         guard inserted.rawValue > flushed.rawValue + 64 else {
             (self.flushed, since) = (nil, nil)
             return nil
@@ -20,9 +21,10 @@ struct WriteWatch: Sendable {
         return .zero
     }
 
-    /// The WAL may wait because nothing needs it on the disk yet: a transaction that is still open, a writer that sleeps.
+    /// Restarts the measurement after a harmless stall. WAL can stay unflushed because a transaction is still open or
+    /// the WAL writer is sleeping.
     mutating func wasHarmless() { (flushed, since) = (nil, nil) }
 
-    /// Longer than any healthy disk takes; then one small write shows how it is.
+    /// A delay longer than any healthy disk needs. After it, a small test write checks the storage.
     static let patience: Duration = .seconds(5)
 }

@@ -1,4 +1,4 @@
-// What a server is doing, read from /proc and pg_wal. Needs no login, no catalog access and no lock.
+// A sample of server activity from /proc and pg_wal. It needs no login, catalog access or lock.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -10,9 +10,9 @@ struct ActivitySample: Sendable {
     struct Process: Sendable {
         var startTicks: UInt64
         var title: String
-        /// As in `/proc/PID/stat`.
+        /// The process state from `/proc/PID/stat`.
         var state: Character
-        /// Voluntary context switches: the count grows whenever the process wakes up and waits again.
+        /// The number of voluntary context switches, which increases whenever the process wakes up and waits again.
         var wakeUps: UInt64
         var cpuTime: Duration
     }
@@ -23,7 +23,7 @@ struct ActivitySample: Sendable {
 }
 
 extension ActivitySample {
-    /// Blocks for as long as the WAL volume does.
+    /// Takes a sample. This call blocks if the WAL volume hangs.
     init(postmaster: Int32, walDirectory: FilePath, at: Moment) {
         self.init(at: at, processes: [:], segments: [:])
         for child in ProcessTable.children(of: postmaster) { processes[child.pid] = Process(reading: child) }
@@ -32,7 +32,7 @@ extension ActivitySample {
         }
     }
 
-    /// The strongest sign of life between `earlier` and this sample.
+    /// Returns the strongest evidence of activity between `earlier` and this sample.
     func signOfLife(since earlier: ActivitySample, failure: StatusFailure) -> SignOfLife? {
         if segments.contains(where: { name, stamp in earlier.segments[name].map { $0 != stamp } ?? false }) {
             return .walWritten
@@ -43,7 +43,8 @@ extension ActivitySample {
             }
             return (old, new)
         }
-        // Sessions can still read from memory, and wait for locks, when storage has failed.
+        // After a storage failure, sessions can still read from memory and wait for locks, so neither counts as
+        // activity.
         let isBlockedOnStorage = pairs.contains { $0.new.state == "D" && $0.new.wakeUps == $0.old.wakeUps }
         if failure == .storageFault || isBlockedOnStorage { return nil }
         if failure == .lockTimeout || pairs.contains(where: \.new.isLoginWaitingForLock) { return .lockWait }
@@ -55,7 +56,7 @@ extension ActivitySample {
 }
 
 extension ActivitySample.Process {
-    /// Nil if the process has exited. Blocking.
+    /// Returns nil if the process has exited. This call blocks.
     fileprivate init?(reading entry: ProcessEntry) {
         guard let status = try? FileReading.text(FilePath("/proc/\(entry.pid)/status")),
             let title = ProcessTable.commandLine(of: entry.pid).first
@@ -70,13 +71,14 @@ extension ActivitySample.Process {
     /// A backend has the postmaster's command line until it has read the startup packet.
     fileprivate var isAuthenticating: Bool { !title.hasPrefix("postgres: ") || title.hasSuffix(" authentication") }
 
-    /// Other lock waits do not count: in a hung server, sessions queue behind the hung holder of a lock.
+    /// Whether a login is waiting for a lock. Other lock waits do not count, because sessions in a hung server queue
+    /// behind the hung lock holder.
     fileprivate var isLoginWaitingForLock: Bool {
         title.hasSuffix(" startup waiting") || title.hasSuffix(" authentication waiting")
     }
 
-    /// Whether a client session has finished a command or is computing one. Wake-ups alone prove nothing, because signals and
-    /// retry loops also wake a backend that is stuck.
+    /// Returns whether a client session has completed a command or is executing one. Wake-ups alone prove nothing,
+    /// because signals and retry loops also wake a stuck backend.
     fileprivate func hasWorked(since old: Self, interval: Duration) -> Bool {
         guard ServerProcess(pid: 0, title: title).isClientBackend else { return false }
         if cpuTime - old.cpuTime >= max(.milliseconds(30), interval / 20) { return true }

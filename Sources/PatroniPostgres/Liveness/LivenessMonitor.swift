@@ -1,4 +1,5 @@
-// Collects signs of life while the status query fails, and makes the final check before a primary is killed.
+// Collects evidence of server activity while the status query fails, and performs the final check before a primary is
+// killed.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -15,37 +16,41 @@ actor LivenessMonitor {
         var liveness = Liveness.noSign
     }
 
-    /// Covers DNS and LDAP timeouts. If logins take longer and no session is working, the server serves nobody.
+    /// A limit that covers DNS and LDAP timeouts. If logins take longer and no session is working, the server is
+    /// effectively down.
     private static let slowLoginLimit: Duration = .seconds(15)
-    /// Shorter than the shortest timeout of the rule that kills a primary.
+    /// How long evidence of activity stays current. This is less than the shortest timeout of the rule that kills a
+    /// primary.
     private static let recent: Duration = .seconds(4)
 
     private let time: any TimeSource
     private var outage: Outage?
-    /// There is at most one, so that a hung volume blocks only one thread.
+    /// The sample in progress. There is at most one, so that a hung volume blocks only one thread.
     private var sampling: PendingAnswer<Void>?
 
     init(time: any TimeSource) { self.time = time }
 
     func reset() { outage = nil }
 
-    /// Starts a sample in the background, because the failed query has used up the caller's time.
+    /// Records a failure and starts a sample in the background, because the failed query has used up the caller's time.
     func record(_ failure: StatusFailure, of postmaster: Postmaster) {
         if outage?.postmaster.pid != postmaster.pid {
             outage = Outage(postmaster: postmaster, began: time.now, failure: failure)
         }
-        // After a storage fault, a query that merely times out is no improvement.
+        // A storage fault is not replaced by a later, less specific failure such as a timeout.
         if outage?.failure != .storageFault { outage?.failure = failure }
         startSample()
     }
 
-    /// Returns the most recent sign of life. Unless there was one moments ago, `query` runs first and a new sample is taken.
+    /// Returns the most recent evidence of activity. Unless that is still current, this first runs `query` and takes a
+    /// new sample.
     func check(
         _ postmaster: Postmaster, by deadline: Moment, query: @Sendable (Moment) async -> Bool
     ) async -> Liveness {
         if outage?.postmaster.pid != postmaster.pid { record(.noResponse, of: postmaster) }
         if case .seen(_, let at)? = outage?.liveness, time.now - at < Self.recent { return outage?.liveness ?? .noSign }
-        // A server whose storage has failed still answers from memory, and waiting for a stopped one delays the failover.
+        // The query is skipped if storage has failed, because the server still responds from memory. It is also skipped
+        // if the postmaster is suspended, because waiting would delay the failover.
         let isStopped = await offPool(by: deadline) { ProcessTable.entry(postmaster.pid)?.isFrozen == true } ?? false
         let skipsQuery = isStopped || outage?.failure == .storageFault
         let hasAnswered = skipsQuery ? false : await query(time.now + (deadline - time.now) / 4)

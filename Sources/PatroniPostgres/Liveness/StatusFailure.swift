@@ -1,11 +1,11 @@
-// How the status query failed, as far as that decides which signs of life count.
+// Classifies a failed status query. The class determines which kinds of activity prove that the server is alive.
 
 enum StatusFailure: Sendable, Hashable {
     /// A timeout, a lost connection or a lack of resources. The server might be hung or only busy.
     case noResponse
     /// The server cancelled the query after `lock_timeout`, so it is running.
     case lockTimeout
-    /// The server cannot flush WAL or read its own files. Only WAL that is written disproves that.
+    /// The server cannot flush WAL or read its own files. Only newly written WAL disproves this.
     case storageFault
 
     init(_ error: SQLError) {

@@ -1,16 +1,17 @@
-// What PostgreSQL's own program says about settings, with the server running or not.
+// Reads configured settings with the `postgres` binary, whether or not the server is running.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// How files of WAL get into the archive.
+/// The method by which WAL segments are archived.
 enum WalArchive: Sendable, Hashable {
     case off
     case command(String)
-    /// By `archive_library`, which only a running server can use, or by nothing so far.
+    /// Archiving is on without an `archive_command`. It uses `archive_library`, which requires a running server, or is
+    /// not configured yet.
     case library
-    /// PostgreSQL's program did not tell.
+    /// The `postgres` binary did not report the settings.
     case unknown
 }
 
@@ -18,7 +19,7 @@ package struct ConfiguredValues: Sendable {
     let files: ServerFiles
     let programs: PostgresPrograms
 
-    /// The value a setting would have after a restart; nil when it can't be found out (CFG-278).
+    /// Returns the value that a setting would have after a restart, or nil if it cannot be determined (CFG-278).
     func value(_ name: String, by deadline: Moment) async -> String? {
         let result = try? await programs.run(
             .postgres, ["-D", files.data.string, "-C", name, "--config-file=\(files.configuration)"], by: deadline)
@@ -26,7 +27,7 @@ package struct ConfiguredValues: Sendable {
         return result.output.hasSuffix("\n") ? String(result.output.dropLast()) : result.output
     }
 
-    /// How files of WAL get into the archive. A machine that is busy may take its time to tell.
+    /// Returns the archive method. The query can be slow on a busy host.
     func archive(by deadline: Moment) async -> WalArchive {
         guard let mode = await value("archive_mode", by: deadline) else { return .unknown }
         if mode == "off" { return .off }
@@ -34,13 +35,13 @@ package struct ConfiguredValues: Sendable {
         return command.isEmpty ? .library : .command(command)
     }
 
-    /// The archive command, if archiving is on.
+    /// Returns the archive command if archiving is on.
     func archiveCommand(by deadline: Moment) async -> String? {
         if case .command(let command) = await archive(by: deadline) { command } else { nil }
     }
 
-    /// All settings this PostgreSQL has, lower case, for ``ServerConfiguration``: the rules may not know a newer or a
-    /// custom build's. Empty when it can't be found out.
+    /// Returns the lower-case names of all settings that this PostgreSQL supports, or an empty set on failure.
+    /// ``ServerConfiguration`` needs them because the built-in rules might not cover a newer or custom build.
     package static func known(_ programs: PostgresPrograms, by deadline: Moment) async -> Set<String> {
         let result = try? await programs.run(
             .postgres, ["--describe-config"], output: .captured(limit: 1 << 20), by: deadline)

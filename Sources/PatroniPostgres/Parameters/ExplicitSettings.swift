@@ -1,4 +1,4 @@
-// The parameters that a running server has from its configuration files, its command line and its environment.
+// Queries the parameters that a running server takes from its configuration files, command line and environment.
 
 import PatroniConfiguration
 

@@ -1,8 +1,8 @@
-// Numbers with units, as PostgreSQL reads and shows them (CFG-037 to CFG-041).
+// Parses and formats numbers with units in the same way as PostgreSQL (CFG-037 to CFG-041).
 
 import PatroniConfiguration
 
-/// What a setting counts in when no unit is given: `kB`, `ms`, or a multiple such as `8kB`.
+/// The unit of a setting whose value has no explicit unit: `kB`, `ms`, or a multiple such as `8kB`.
 struct BaseUnit: Sendable, Equatable {
     var multiple: Double
     var unit: ParameterUnit
@@ -16,7 +16,8 @@ struct BaseUnit: Sendable, Equatable {
 
     var size: Double { multiple * unit.size }
 
-    /// Converts, rounded to the next smaller unit as PostgreSQL does (CFG-040); nil for a unit of another kind.
+    /// Converts a value to this unit, rounding to the next smaller unit as PostgreSQL does (CFG-040). Returns nil if
+    /// the units are incompatible.
     func convert(_ value: Double, from unit: ParameterUnit) -> Double? {
         guard unit.family == self.unit.family else { return nil }
         let converted = value * unit.size / size
@@ -25,7 +26,7 @@ struct BaseUnit: Sendable, Equatable {
         return (converted / step).rounded(.toNearestOrEven) * step
     }
 
-    /// Converts back to the largest unit that shows the number whole; 0 and -1 stand for themselves.
+    /// Formats a value in the largest unit in which it is a whole number. The special values 0 and -1 get no unit.
     func show(_ value: Double) -> String {
         guard value > 0 else { return ParameterNumber.plain(value) }
         let total = value * size
@@ -38,14 +39,14 @@ struct BaseUnit: Sendable, Equatable {
     }
 }
 
-/// Reading of numbers.
+/// Parses and formats numeric parameter values.
 package enum ParameterNumber {
-    /// A whole number in the base unit; nil when the text is none.
+    /// Parses an integer in the base unit. Returns nil if the text is not a valid number.
     package static func integer(_ text: String, unit: String?) -> Int64? {
         real(text, unit: unit).flatMap { Int64(exactly: $0.rounded(.toNearestOrEven)) }
     }
 
-    /// A number in the base unit; nil when the text is none.
+    /// Parses a real number in the base unit. Returns nil if the text is not a valid number.
     static func real(_ text: String, unit: String?) -> Double? {
         let (number, suffix) = SettingNumber.split(text)
         guard let value = number else { return nil }
@@ -54,7 +55,7 @@ package enum ParameterNumber {
         return unit.convert(value, from: given)
     }
 
-    /// A number of pg_settings with its unit, for people to read (CFG-277).
+    /// Formats a number from pg_settings with its unit for display (CFG-277).
     static func shown(_ text: String, type: String, unit: String?) -> String {
         guard type == "integer" || type == "real", let base = unit.flatMap(BaseUnit.init), let value = Double(text)
         else { return text }

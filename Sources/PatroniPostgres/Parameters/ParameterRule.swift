@@ -1,13 +1,15 @@
-// What a setting accepts, and how a wrong value is put right before it reaches a configuration file (CFG-265).
+// The valid values of a setting, and the correction of invalid values before they are written to a configuration file
+// (CFG-265).
 
-/// One setting's rule for a range of server versions; versions are numbers like 150018.
+/// The validation rule for one setting in a range of server versions, given in `server_version_num` format such as
+/// 150018.
 struct ParameterRule: Sendable, Equatable {
     enum Kind: Sendable, Equatable {
         case bool
         case integer(Int64, Int64, unit: String?)
         case real(Double, Double, unit: String?)
         case enumeration([String])
-        /// A boolean, or one of these words.
+        /// A Boolean or one of the given keywords.
         case boolOrWord([String])
         case text
     }
@@ -45,10 +47,10 @@ extension ParameterRule {
     }
 }
 
-/// What became of a value on its way into a file.
+/// The result of validating a value before it is written.
 enum CheckedParameter: Sendable, Equatable {
     case accepted(String)
-    /// Out of range, moved to the nearest end of it.
+    /// The value was out of range and was replaced by the nearest limit.
     case clamped(String, warning: String)
     case dropped(warning: String)
 
@@ -94,7 +96,7 @@ extension ParameterRule {
     }
 
     private func clamped(_ value: String, to limit: String, _ unit: String?) -> CheckedParameter {
-        // Written without a unit, as Patroni does: then it counts in the setting's own.
+        // Like Patroni, this writes the limit without a unit, so the setting's base unit applies.
         .clamped(limit, warning: "\(name) = '\(value)' is out of range: using \(limit)\(unit.map { " (\($0))" } ?? "")")
     }
 

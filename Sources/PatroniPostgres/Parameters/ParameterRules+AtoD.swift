@@ -1,4 +1,4 @@
-// What PostgreSQL's settings a… to d… accept, by version (GUC-001 to GUC-403).
+// The valid values of the PostgreSQL settings from A to D, by version (GUC-001 to GUC-403).
 
 extension ParameterRule {
     static let settingsAtoD: [ParameterRule] = [
@@ -60,7 +60,8 @@ extension ParameterRule {
         .integer("commit_delay", 0, 100_000),
         .integer("commit_siblings", 0, 1000),
         .integer("commit_timestamp_buffers", 0, 131_072, unit: "8kB", from: 17_0000),
-        // Came with a minor version, and is in no sample file: `--describe-config` doesn't list it.
+        // This setting was added in a minor release. It is not in the sample file, so `--describe-config` does not list
+        // it.
         .enumeration("composite_type_mismatch", ["error", "warn", "disabled"], from: 17_0012, until: 18_0000),
         .boolOrWord("compute_query_id", ["auto"], from: 14_0000, until: 14_0003),
         .boolOrWord("compute_query_id", ["auto", "regress"], from: 14_0003),

@@ -1,4 +1,4 @@
-// What PostgreSQL's settings e… to l… accept, by version (GUC-001 to GUC-403).
+// The valid values of the PostgreSQL settings from E to L, by version (GUC-001 to GUC-403).
 
 extension ParameterRule {
     static let settingsEtoL: [ParameterRule] = [
@@ -135,7 +135,7 @@ extension ParameterRule {
                 "debug5", "debug4", "debug3", "debug2", "debug1", "info", "notice", "warning", "error", "log", "fatal",
                 "panic",
             ], until: 19_0000),
-        // From 19 on it may name kinds of processes.
+        // In PostgreSQL 19 and later, the value can specify a level per process type.
         .text("log_min_messages", from: 19_0000),
         .integer("log_parameter_max_length", -1, 1_073_741_823, unit: "B"),
         .integer("log_parameter_max_length_on_error", -1, 1_073_741_823, unit: "B"),

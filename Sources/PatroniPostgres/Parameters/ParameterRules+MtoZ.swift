@@ -1,4 +1,4 @@
-// What PostgreSQL's settings m… to z… accept, by version (GUC-001 to GUC-403).
+// The valid values of the PostgreSQL settings from M to Z, by version (GUC-001 to GUC-403).
 
 extension ParameterRule {
     static let settingsMtoZ: [ParameterRule] = [

@@ -1,4 +1,4 @@
-// What PostgreSQL's recovery settings accept, by version (GUC-404 to GUC-421).
+// The valid values of PostgreSQL's recovery settings, by version (GUC-404 to GUC-421).
 
 extension ParameterRule {
     static let recoverySettings: [ParameterRule] = [

@@ -1,12 +1,12 @@
-// The table of all rules, and the two questions asked of it: may this be written, and is it a recovery setting?
+// Looks up parameter rules to validate values and to identify recovery settings.
 
-/// Which settings exist in which version and what they accept.
+/// The settings that exist in each PostgreSQL version, and their valid values.
 enum ParameterRules {
     private static let ordinary = index(
         ParameterRule.settingsAtoD + ParameterRule.settingsEtoL + ParameterRule.settingsMtoZ)
     private static let recovery = index(ParameterRule.recoverySettings)
 
-    /// Names that only older servers knew, still never written as ordinary settings (CFG-254).
+    /// Recovery settings that only older versions had. They are never written as ordinary settings (CFG-254).
     private static let retiredRecovery: Set<String> = ["pause_at_recovery_target", "standby_mode", "trigger_file"]
 
     private static func index(_ rules: [ParameterRule]) -> [String: [ParameterRule]] {
@@ -18,8 +18,8 @@ enum ParameterRules {
         return recovery[name] != nil || retiredRecovery.contains(name)
     }
 
-    /// Checks an ordinary setting before it is written. `isKnownToServer` answers for settings without a rule, from
-    /// `postgres --describe-config`.
+    /// Validates an ordinary setting before it is written. For a setting without a rule, `isKnownToServer` reports
+    /// whether `postgres --describe-config` lists it.
     static func check(
         _ name: String, _ value: String, version: Int, isKnownToServer: (String) -> Bool
     ) -> CheckedParameter {
@@ -30,7 +30,8 @@ enum ParameterRules {
         return check(name, value, [], version, isKnownToServer)
     }
 
-    /// Names are written without quotes, so any other character would be a syntax error or begin another setting.
+    /// Returns whether `name` is a valid dotted name for a custom setting. Names are written without quotes, so any
+    /// other character would cause a syntax error or start another setting.
     private static func isCustomName(_ name: String) -> Bool {
         let parts = name.unicodeScalars.split(separator: ".", omittingEmptySubsequences: false)
         func isLetter(_ scalar: Unicode.Scalar) -> Bool {
@@ -42,7 +43,7 @@ enum ParameterRules {
             }
     }
 
-    /// Checks a recovery setting before it is written.
+    /// Validates a recovery setting before it is written.
     static func checkRecovery(_ name: String, _ value: String, version: Int) -> CheckedParameter {
         check(name, value, recovery[name.lowercased()] ?? [], version) { _ in false }
     }

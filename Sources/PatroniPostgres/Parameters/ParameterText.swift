@@ -4,10 +4,11 @@ import PatroniClusterModel
 import PatroniSupport
 
 enum ParameterText {
-    /// Patroni's lenient reading of a boolean; nil when the text is none.
+    /// Parses a Boolean as leniently as Patroni does. Returns nil if the text is not a Boolean.
     static func truth(_ text: String) -> Bool? { Tags.truth(.string(text)) }
 
-    /// Do both mean the same? `type` and `unit` are pg_settings' `vartype` and `unit`.
+    /// Returns whether two values are equivalent. `type` and `unit` are the `vartype` and `unit` columns of
+    /// pg_settings.
     static func areEqual(_ left: String, _ right: String, type: String, unit: String?) -> Bool {
         switch type {
         case "bool":

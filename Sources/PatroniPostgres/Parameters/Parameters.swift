@@ -1,8 +1,8 @@
-// PostgreSQL's settings as the configuration files carry them: names in any case, values as text.
+// PostgreSQL settings as they appear in configuration files, with case-insensitive names and string values.
 
 import PatroniSupport
 
-/// Settings by name; the case of names doesn't matter but is kept (CFG-023).
+/// Settings keyed by name. Lookups ignore case, but the original spelling is preserved (CFG-023).
 package struct Parameters: Sendable, Hashable {
     private struct Entry: Sendable, Hashable {
         var name: String
@@ -17,7 +17,7 @@ package struct Parameters: Sendable, Hashable {
         for (name, value) in pairs { self[name] = value }
     }
 
-    /// Reads the values of a configuration section; a null is no setting.
+    /// Reads the values of a configuration section, skipping null values.
     package init(_ json: JSONObject) {
         for (name, value) in json.pairs { self[name] = Self.text(value) }
     }
@@ -30,12 +30,12 @@ package struct Parameters: Sendable, Hashable {
     package var isEmpty: Bool { entries.isEmpty }
     package var names: [String] { entries.values.map(\.name) }
 
-    /// In the order in which they are written: by name, capitals first, as Patroni sorts them.
+    /// The settings in the order in which they are written: by name with upper case first, as in Patroni.
     package var sorted: [(name: String, value: String)] {
         entries.values.sorted { $0.name < $1.name }.map { ($0.name, $0.value) }
     }
 
-    /// These settings, with those of `other` over them.
+    /// Returns these settings overridden by those in `other`.
     package func merging(_ other: Parameters) -> Parameters {
         var result = self
         for (name, value) in other.sorted { result[name] = value }
@@ -46,9 +46,9 @@ package struct Parameters: Sendable, Hashable {
         Parameters(sorted.filter { isIncluded($0.name) }.map { ($0.name, $0.value) })
     }
 
-    /// A configuration value as PostgreSQL is told it; nil for null.
+    /// Converts a configuration value to its string form for PostgreSQL, or to nil if it is null.
     ///
-    /// Booleans are spelt as Patroni spells them, so that both write the same file.
+    /// Booleans are spelled as in Patroni, so that both write identical files.
     package static func text(_ value: JSON) -> String? {
         switch value {
         case .null: nil

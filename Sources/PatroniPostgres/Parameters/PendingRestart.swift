@@ -1,14 +1,14 @@
-// Which changed settings wait for a restart, as the member's key tells it (CFG-277).
+// Determines which changed settings require a restart, for publication in the member key (CFG-277).
 
 import PatroniSupport
 
-/// One setting's value now and after a restart.
+/// The current value of a setting and its value after a restart.
 struct ParameterChange: Sendable, Hashable {
     var oldValue: String
     var newValue: String
 }
 
-/// Settings that wait for a restart.
+/// The settings whose changes require a restart.
 struct PendingRestart: Sendable, Hashable {
     private(set) var changes: [String: ParameterChange]
 
@@ -21,7 +21,7 @@ struct PendingRestart: Sendable, Hashable {
 
     var isEmpty: Bool { changes.isEmpty }
 
-    /// `pending_restart_reason` (DCS-021); nil when nothing waits.
+    /// The value of `pending_restart_reason` (DCS-021), or nil if no restart is pending.
     var json: JSONObject? {
         guard !changes.isEmpty else { return nil }
         return JSONObject(
@@ -44,29 +44,30 @@ struct RunningParameter: Sendable, Hashable {
     var shown: String { ParameterNumber.shown(setting, type: type, unit: unit) }
 }
 
-/// What a reload of the configuration would change in the running server (CFG-275 to CFG-282).
+/// The changes that a configuration reload would make to the running server (CFG-275 to CFG-282).
 struct ParameterDifference: Sendable, Hashable {
-    /// Something differs: write the file and reload.
+    /// Whether any setting differs, so that the file must be written and the server reloaded.
     var needsReload = false
     var pendingRestart = PendingRestart()
-    /// Settings that the server does not know: not to be written (CFG-267).
+    /// The settings that the server does not recognize. They must not be written (CFG-267).
     var unknown: [String] = []
-    /// Lines for the agent's log.
+    /// Messages for the agent's log.
     var messages: [String] = []
 
-    /// The names to ask pg_settings for.
+    /// Returns the setting names to query in pg_settings.
     static func names(wanted: Parameters, previous: Parameters) -> [String] {
         var names = Set((wanted.names + previous.names).map { $0.lowercased() }.filter(isCompared))
         if names.contains("wal_buffers") { names.formUnion(["shared_buffers", "wal_segment_size", "wal_block_size"]) }
         return names.sorted()
     }
 
-    /// Recovery settings have rules of their own, and only the agent sets hot_standby (CFG-279).
+    /// Excludes recovery settings, which are compared separately, and `hot_standby`, which only the agent sets
+    /// (CFG-279).
     private static func isCompared(_ name: String) -> Bool {
         !ParameterRules.isRecovery(name) && name.lowercased() != "hot_standby"
     }
 
-    /// Compares what is wanted now, and what was written last time, with the running server.
+    /// Compares the desired and the previously written parameters with those of the running server.
     init(wanted: Parameters, previous: Parameters, running: [RunningParameter]) {
         let rows = Dictionary(running.map { ($0.name.lowercased(), $0) }, uniquingKeysWith: { first, _ in first })
         for (name, value) in wanted.sorted where Self.isCompared(name) {
@@ -104,7 +105,7 @@ struct ParameterDifference: Sendable, Hashable {
         } else if let previous, row.name != "wal_buffers",
             !ParameterText.areEqual(row.setting, previous, type: row.type, unit: row.unit)
         {
-            // Set back to the value that still runs: the file has to be written.
+            // The setting was reverted to its running value, so the file must be rewritten.
             change(row.name, from: previous, to: value)
         }
     }
@@ -122,13 +123,14 @@ struct ParameterDifference: Sendable, Hashable {
         messages.append("Changed \(name) from '\(old ?? "None")' to '\(new ?? "None")'")
     }
 
-    /// A configured value, in the units in which running ones are shown.
+    /// Formats a configured value in the same units as a running value.
     private static func shown(_ value: String, _ row: RunningParameter) -> String {
         guard let number = ParameterNumber.real(value, unit: row.unit) else { return value }
         return ParameterNumber.shown(ParameterNumber.plain(number), type: row.type, unit: row.unit)
     }
 
-    /// -1 stands for a 32nd of shared_buffers, 8 pages at least, one segment at most (CFG-281).
+    /// Resolves `wal_buffers`. The value -1 means 1/32 of `shared_buffers`, but at least 8 pages and at most one
+    /// segment (CFG-281).
     private static func walBuffers(_ value: String, _ rows: [String: RunningParameter]) -> Double? {
         let number = ParameterNumber.real(value, unit: rows["wal_buffers"]?.unit)
         guard number == -1 else { return number }

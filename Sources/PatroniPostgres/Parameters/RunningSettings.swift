@@ -1,11 +1,11 @@
-// What the running server says about its settings (CFG-278, HA-254).
+// Queries the settings of the running server (CFG-278, HA-254).
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
 enum RunningSettings {
-    /// Rows of pg_settings, for ``ParameterDifference`` and ``RecoveryConfiguration``.
+    /// Returns the pg_settings rows for `names`, for ``ParameterDifference`` and ``RecoveryConfiguration``.
     static func read(
         _ names: [String], _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> [RunningParameter] {
@@ -21,7 +21,7 @@ enum RunningSettings {
         }
     }
 
-    /// How recovery is set up, in the files and in the live WAL receiver.
+    /// Returns the recovery settings from the configuration files and from the running WAL receiver.
     static func recovery(
         _ configuration: ServerConfiguration, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> RunningRecovery {
@@ -41,8 +41,8 @@ enum RunningSettings {
             hasStandbySignal: await configuration.hasStandbySignal(), passfile: passfile)
     }
 
-    /// The settings the operator's files and the command line gave a server that was found running (HA-018): the next
-    /// comparison starts from these. Recovery settings are left out.
+    /// Returns the settings that a server which was found running took from its configuration files and command line
+    /// (HA-018). They are the baseline for the next comparison. Recovery settings are omitted.
     static func current(
         _ server: LocalServer, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> Parameters {
@@ -56,8 +56,8 @@ enum RunningSettings {
             .filter { !ParameterRules.isRecovery($0) }
     }
 
-    /// What waits for a restart, as the server sees it after a reload; it takes the server a moment to notice, so ask
-    /// about a second later (CFG-278).
+    /// Returns the settings that the server reports as pending a restart. Call this about a second after a reload,
+    /// because the server needs time to process it (CFG-278).
     static func pendingRestart(
         _ values: ConfiguredValues, _ connection: SQLConnection, by deadline: Moment
     ) async throws(SQLError) -> PendingRestart {
@@ -73,7 +73,8 @@ enum RunningSettings {
             let change = ParameterChange(
                 oldValue: row[1] ?? "",
                 newValue: new.map { ParameterNumber.shown($0, type: row[3] ?? "", unit: row[2]) } ?? "?")
-            // PostgreSQL goes on waiting for a restart after a change was taken back by removing the setting from the file.
+            // PostgreSQL still reports a pending restart after a change was reverted by removing the setting from the
+            // file.
             if change.oldValue != change.newValue { pending[name] = change }
         }
         return pending

@@ -8,17 +8,17 @@ struct BlankLockFiles: Sendable {
     var dataDirectory: FilePath
     var time: any TimeSource = SystemTime()
 
-    /// A starting server writes its lock file immediately after creating it.
+    /// How long a file must stay blank. A starting server writes its lock file immediately after creating it.
     private static let settlingTime: Duration = .seconds(1)
 
-    /// The lock files of the sockets in `directories`, a value of `unix_socket_directories`.
+    /// Returns the socket lock files in `directories`, which is a value of `unix_socket_directories`.
     static func socketLocks(in directories: String, port: Int) -> [FilePath] {
         directories.split(separator: ",").map { $0.trimmed.filter { $0 != "\"" } }.map { FilePath($0) }
             .filter(\.isAbsolute).map { $0.appending(".s.PGSQL.\(port).lock") }
     }
 
-    /// Removes `postmaster.pid` and those of `socketLocks` that are empty or filled with zeros, and returns their paths. Nothing
-    /// is removed if a server might be running on the data directory.
+    /// Removes `postmaster.pid` and the files in `socketLocks` if they are empty or filled with zeros, and returns the
+    /// removed paths. Nothing is removed if a server might be running in the data directory.
     func remove(socketLocks: [FilePath] = []) async -> [FilePath] {
         let paths = [dataDirectory.appending("postmaster.pid")] + socketLocks
         let blank = await offPool { paths.filter(Self.isBlank).map { (path: $0, stamp: FileStamp($0)) } }

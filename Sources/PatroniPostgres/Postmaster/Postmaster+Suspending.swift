@@ -7,10 +7,10 @@ import PatroniSupport
 /// Any program of the same user can undo SIGSTOP. Therefore the suspended processes also lose the ability to write files: if one
 /// of them is resumed by another program, it cannot write WAL, and PostgreSQL crashes instead of making a commit durable.
 extension Postmaster {
-    /// Whether an agent, this one or an earlier one, has suspended the server.
+    /// Whether this agent or an earlier one has suspended the server.
     var isSuspended: Bool { process.areFileWritesBlocked }
 
-    /// Whether any process is not stopped.
+    /// Returns whether any process of the server is not suspended.
     func hasRunningProcesses() async -> Bool {
         let pid = pid
         return await offPool { () -> Bool in
@@ -18,22 +18,23 @@ extension Postmaster {
         }
     }
 
-    /// Stops every process with SIGSTOP, the postmaster first so that it starts no others meanwhile.
+    /// Suspends every process with SIGSTOP. The postmaster is suspended first, so that it cannot start new processes.
     package func hold(time: any TimeSource = SystemTime()) async {
         _ = try? process.send(SIGSTOP)
         await tellChildren(SIGSTOP, before: nil, time)
         let process = process
         await offPool {
-            // A process that is still in a system call might be about to write, which must not fail.
+            // Only suspended processes are blocked, because a process that is still in a system call might have a write
+            // that must not fail.
             let entries = [ProcessTable.entry(process.pid)].compactMap(\.self) + ProcessTable.children(of: process.pid)
             for entry in entries where entry.isFrozen { ProcessHandle(pid: entry.pid)?.setFileWritesBlocked(true) }
         }
     }
 
-    /// Lets the processes go on, the postmaster last. Once `end` is over they are stopped again, and the answer is no.
+    /// Resumes all processes, the postmaster last. If `end` passes first, this suspends them again and returns false.
     package func goOn(before end: Moment?, time: any TimeSource = SystemTime()) async -> Bool {
         if let end, time.now >= end { return false }
-        // The postmaster comes first, so that no new child inherits the block.
+        // The postmaster is unblocked first, so that no new child inherits the block.
         process.setFileWritesBlocked(false)
         await tellChildren(SIGCONT, before: end, time)
         if let end, time.now >= end {
@@ -44,7 +45,7 @@ extension Postmaster {
         return true
     }
 
-    /// Signals take their time, so this repeats until all children have obeyed.
+    /// Signals the children repeatedly until all have changed state, because signal delivery is asynchronous.
     private func tellChildren(_ signal: Int32, before end: Moment?, _ time: any TimeSource) async {
         let pid = pid
         for _ in 0..<20 {

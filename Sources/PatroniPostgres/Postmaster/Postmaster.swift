@@ -1,27 +1,28 @@
-// The postmaster: found or started, watched to its end, signalled. It outlives the agent (HA-016).
+// Starts and monitors the postmaster, which keeps running if the agent dies (HA-016).
 
 import Glibc
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Starting a server that did not come about.
+/// A failure to start or control the postmaster.
 package struct PostmasterError: Error, Sendable, Hashable, CustomStringConvertible {
     package var description: String
     package init(_ description: String) { self.description = description }
 }
 
-/// How a start went.
+/// The result of waiting for the server to start.
 enum StartOutcome: Sendable, Hashable {
-    /// Accepts connections, or is a standby that will never (hot_standby off).
+    /// The server accepts connections, or is running as a replica with `hot_standby` off.
     case ready
-    /// It ended; the server's log says why. The wait status is nil unless the postmaster is a child of this agent.
+    /// The postmaster exited, and the server log contains the reason. The wait status is nil unless the postmaster is a
+    /// child of this agent.
     case exited(status: Int32?)
-    /// Alive at the deadline, but still recovering.
+    /// The server was still starting or recovering at the deadline.
     case stillStarting
 }
 
-/// How a stop went.
+/// The result of stopping the server.
 package enum StopOutcome: Sendable, Hashable {
     case stopped
     case stillRunning
@@ -29,24 +30,25 @@ package enum StopOutcome: Sendable, Hashable {
     case failed(String)
 }
 
-/// What a start needs to know.
+/// The arguments and environment for starting a postmaster.
 package struct PostmasterLaunch: Sendable {
     package var dataDirectory: FilePath
     var configurationFile: FilePath
-    /// GUCs for the command line, in order: `--name=value`.
+    /// The parameters to pass on the command line as `--name=value`, in order.
     package var options: [(name: String, value: String)] = []
-    /// The agent's environment unless given.
+    /// The environment variables, which default to the agent's.
     package var environment = EnvironmentVariables.current
-    /// Makes process 1 the postmaster's parent, as with Patroni and pg_ctl: sidecar containers find the postmaster that way.
-    /// The exit status is then unknown.
+    /// Whether the postmaster is reparented to PID 1, as with Patroni and pg_ctl. Sidecar containers rely on this to
+    /// find it. The exit status is then unavailable.
     var isOrphan = false
 
     var arguments: [String] {
         ["-D", dataDirectory.string, "--config-file=\(configurationFile)"] + options.map { "--\($0.name)=\($0.value)" }
     }
 
-    /// What PostgreSQL must not see (HA-313): the agent's settings, systemd's socket, through which it would answer in the
-    /// agent's name (CFG-514 to CFG-517), and a pid to ignore that the agent itself was started with.
+    /// The environment without the variables that PostgreSQL must not inherit (HA-313). These are the agent's settings,
+    /// an inherited `PG_GRANDPARENT_PID`, and systemd's socket, through which PostgreSQL would send notifications on
+    /// behalf of the agent (CFG-514 to CFG-517).
     var cleanEnvironment: [String: String] {
         var clean = environment.filter { name, _ in
             !name.hasPrefix("PATRONI_") && !name.hasPrefix("KUBERNETES_") && name != "NOTIFY_SOCKET"
@@ -57,7 +59,7 @@ package struct PostmasterLaunch: Sendable {
     }
 }
 
-/// One running postmaster of one data directory.
+/// The running postmaster of a data directory.
 package struct Postmaster: Sendable {
     package let dataDirectory: FilePath
     package let process: ProcessHandle
@@ -66,8 +68,9 @@ package struct Postmaster: Sendable {
     package var pid: Int32 { process.pid }
     package var hasExited: Bool { process.hasExited }
 
-    /// Starts a postmaster in a session of its own; it uses the agent's standard output and error until its log collector
-    /// takes over (HA-312). Returns as soon as the process exists. `asPrimary`: fails when the lease of a primary is over.
+    /// Starts a postmaster in its own session and returns as soon as the process exists. It uses the agent's standard
+    /// output and error until its logging collector starts (HA-312). If `asPrimary` is true, this throws if the lease
+    /// has expired.
     package static func start(
         _ launch: PostmasterLaunch, asPrimary: Bool = false, programs: PostgresPrograms,
         time: any TimeSource = SystemTime()
@@ -98,10 +101,12 @@ package struct Postmaster: Sendable {
         return Postmaster(dataDirectory: launch.dataDirectory, process: process, time: time)
     }
 
-    /// The environment in which PostgreSQL starts though the pid in a left over postmaster.pid still exists: as another
-    /// program's by now, or as a zombie that has not been reaped yet. Removing the file would race with other starters;
-    /// PostgreSQL ignores the pid that this variable names. So it never names a process that works in the data directory,
-    /// or may: PostgreSQL's own lock decides about those. Blocking.
+    /// Returns the environment variables that let PostgreSQL start although the PID in a stale postmaster.pid exists,
+    /// as an unrelated process or a zombie. This call blocks.
+    ///
+    /// Removing the file would race with concurrent starts, so `PG_GRANDPARENT_PID` makes PostgreSQL ignore the PID
+    /// instead. It is never set for a process that is or might be running in the data directory, so PostgreSQL's own
+    /// lock still applies to those.
     static func ignoringStalePid(in dataDirectory: FilePath, programName: String) -> [String: String] {
         guard let file = PostmasterFile.read(dataDirectory), let entry = ProcessTable.entry(abs(file.pid)) else {
             return [:]
@@ -115,8 +120,8 @@ package struct Postmaster: Sendable {
     /// Returns when the postmaster has exited, or early when the task is cancelled.
     package func waitForExit() async { await process.waitForExit() }
 
-    /// Waits until the server accepts connections, has ended, or the deadline has come (HA-314); for a primary no longer
-    /// than its lease allows.
+    /// Waits until the server accepts connections or exits, or until the deadline (HA-314). For a primary, the wait
+    /// also ends when the lease expires.
     func waitUntilReady(by deadline: Moment, asPrimary: Bool = false) async -> StartOutcome {
         while true {
             if hasExited { return .exited(status: process.exitStatus) }
@@ -126,12 +131,12 @@ package struct Postmaster: Sendable {
             }
             let isUnwanted = Permission.current.refusal(at: time.now, asPrimary: asPrimary) != nil
             if time.now >= deadline || Task.isCancelled || isUnwanted { return .stillStarting }
-            // Ends early when the process does.
+            // The wait ends early if the process exits.
             _ = await process.waitForExit(by: min(deadline, time.now + .milliseconds(15)), time: time)
         }
     }
 
-    /// True once the server accepts connections, as it says itself in postmaster.pid; costs no connection.
+    /// Returns whether postmaster.pid reports that startup is complete. No connection is opened.
     package func isReady(by deadline: Moment) async -> Bool {
         let status = await status(by: deadline)
         return status == .ready || status == .standby
@@ -139,7 +144,7 @@ package struct Postmaster: Sendable {
 
     func status(by deadline: Moment) async -> PostmasterFile.Status? { await file(by: deadline)?.status }
 
-    /// What postmaster.pid says, if it is this postmaster's.
+    /// Returns the contents of postmaster.pid if the file belongs to this postmaster.
     func file(by deadline: Moment) async -> PostmasterFile? {
         let file = await offPool(by: deadline) { PostmasterFile.read(dataDirectory) } ?? nil
         return file?.pid == pid ? file : nil

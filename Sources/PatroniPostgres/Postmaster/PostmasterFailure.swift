@@ -1,32 +1,34 @@
-// Why PostgreSQL did not start, in its own words, wherever it has written them.
+// Finds PostgreSQL's own error message for a failed start.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A start that failed.
+/// Diagnoses a failed start.
 ///
-/// The postmaster writes to the agent's standard error for as long as it lives, and it outlives the agent: nothing that would
-/// have to live as long stands between the two. What it wrote there about settings, files and libraries it says once more when
-/// `postgres -C` checks them, which starts no server. What comes later stands in the file of the log collector.
+/// The postmaster writes directly to the agent's standard error. It can outlive the agent, so its output is not
+/// captured through a pipe. Errors about settings, files and libraries are reproduced with `postgres -C`, which starts
+/// no server. Later errors are read from the logging collector's file.
 struct PostmasterFailure: Sendable {
     let launch: PostmasterLaunch
     let programs: PostgresPrograms
     /// The major version.
     let version: Int
-    /// ``logList(in:)`` from before the start; nil when the server is known to have got as far as its log collector.
+    /// The result of ``logListStamp(in:)`` before the start, or nil if the server is known to have started its logging
+    /// collector.
     let formerList: FileStamp?
-    /// Where the postmaster writes without a collector; it can be read if it is a file.
+    /// The postmaster's output if there is no logging collector. It is readable only if it is a regular file.
     var sharedOutput: FilePath = "/proc/self/fd/2"
 
-    /// Changes when a log collector starts: it lists its files there.
+    /// Returns the stamp of `current_logfiles`, which changes when a logging collector starts.
     static func logList(in dataDirectory: FilePath) async -> FileStamp? {
         await offPool { () -> FileStamp? in FileStamp(dataDirectory.appending(listName)) }
     }
 
     private static let listName = "current_logfiles"
 
-    /// PostgreSQL's own words, or where they stand. `status`: the postmaster's wait status, if it is known.
+    /// Returns PostgreSQL's error message, or a description of where to find it. `status` is the postmaster's wait
+    /// status, if known.
     func text(status: Int32?, by deadline: Moment) async -> String {
         if let complaint = await settingsComplaint(by: deadline) { return complaint }
         let ending = status.map { " (\(ProgramResult.Ending(waitStatus: $0)))" } ?? ""
@@ -37,7 +39,7 @@ struct PostmasterFailure: Sendable {
                 "PostgreSQL ended while starting\(ending); it wrote the reason to this agent's output: see the journal of "
                 + "its service, or its container's log"
         }
-        // The collector still writes down what it has received when the postmaster has ended.
+        // The logging collector can still be writing after the postmaster has exited.
         let time = SystemTime()
         for _ in 0..<10 {
             if let complaint = await file.complaint(by: deadline) { return complaint }
@@ -46,9 +48,10 @@ struct PostmasterFailure: Sendable {
         return "PostgreSQL ended while starting\(ending); the server's log tells why: \(file.path)"
     }
 
-    /// What PostgreSQL says against its settings and files; nil when they are in order.
+    /// Returns PostgreSQL's error message about its settings and files, or nil if they are valid.
     func settingsComplaint(by deadline: Moment) async -> String? {
-        // From 15 on there are values that PostgreSQL only knows after it has loaded certificates and libraries.
+        // In version 15 and later, computing `shared_memory_size` also makes PostgreSQL load certificates and
+        // libraries.
         let setting = version < 15 ? "data_directory" : "shared_memory_size"
         let environment = await offPool {
             Postmaster.ignoringStalePid(in: launch.dataDirectory, programName: programs.serverName)
@@ -61,11 +64,11 @@ struct PostmasterFailure: Sendable {
         return ServerLogText(result.errorOutput).complaint
     }
 
-    /// Where the log collector of this start writes. Blocking.
+    /// Returns the file that the logging collector of this start writes to. This call blocks.
     private func collectorsFile() -> LogFile? {
         let list = launch.dataDirectory.appending(Self.listName)
         guard FileStamp(list) != formerList, let text = try? FileReading.text(list, limit: 8192) else { return nil }
-        // `stderr log/postgresql.log`; of several formats the first.
+        // A line has the form `stderr log/postgresql.log`. If there are several formats, the first is used.
         let words = text.prefix { !$0.isNewline }.split(separator: " ", maxSplits: 1).map { String($0) }
         guard words.count == 2 else { return nil }
         let path = launch.dataDirectory.pushing(FilePath(words[1]))
@@ -80,14 +83,14 @@ struct PostmasterFailure: Sendable {
             await offPool(by: deadline) { () -> String? in readComplaint() } ?? nil
         }
 
-        /// Blocking.
+        /// Reads the fatal error from the end of the file. This call blocks.
         private func readComplaint() -> String? {
             guard (try? FileReading.kind(path)) == .file, let end = try? FileReading.end(of: path, atMost: 1 << 16)
             else {
                 return nil
             }
             let lines = String(decoding: end, as: UTF8.self).split(whereSeparator: \.isNewline)
-            // Each start begins with the server's version, in every language; what stands before is an earlier one's.
+            // In every locale, each start first logs the server version. Earlier lines belong to a previous start.
             let start = lines.lastIndex { $0.contains("PostgreSQL ") && $0.contains(", compiled by ") } ?? 0
             return ServerLogText(lines[start...].joined(separator: "\n"), format: format).complaint
         }

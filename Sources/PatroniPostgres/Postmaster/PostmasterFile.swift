@@ -1,27 +1,27 @@
-// postmaster.pid: which server runs on this data directory, and whether it accepts connections.
+// Parses postmaster.pid, which identifies the server in a data directory and shows whether it accepts connections.
 
 import PatroniPlatform
 import SystemPackage
 
-/// The lines of `postmaster.pid`.
+/// The contents of `postmaster.pid`.
 package struct PostmasterFile: Sendable, Hashable {
     enum Status: String, Sendable, Hashable {
         case starting, stopping
-        /// Accepts connections.
+        /// The server accepts connections.
         case ready
-        /// In recovery without hot standby: up, but takes no connections.
+        /// The server is in recovery without hot standby and does not accept connections.
         case standby
     }
 
-    /// Negative for a single-user server.
+    /// The postmaster's PID, which is negative in single-user mode.
     var pid: Int32
-    /// Seconds since 1970.
+    /// The start time in seconds since 1970.
     var startTime: Int64?
     var port: Int?
     package var socketDirectory: String?
-    /// The first of `listen_addresses`; nil when it only listens on its socket.
+    /// The first entry of `listen_addresses`, or nil if the server listens only on a Unix socket.
     var listenAddress: String?
-    /// Nil until the postmaster has got that far.
+    /// The server's status, or nil until the postmaster has written it.
     var status: Status?
 
     init?(_ text: String) {
@@ -36,10 +36,10 @@ package struct PostmasterFile: Sendable, Hashable {
         status = line(7).flatMap { Status(rawValue: $0) }
     }
 
-    /// Nil when there is none or it is unreadable. Blocking.
+    /// Returns nil if the file is missing or unreadable. This call blocks.
     package static func read(_ dataDirectory: FilePath) -> PostmasterFile? { (try? find(dataDirectory)) ?? nil }
 
-    /// Nil when there is none, or nothing in it: a postmaster that has only begun. Blocking.
+    /// Returns nil if the file is missing or still empty, and throws if it is unreadable. This call blocks.
     static func find(_ dataDirectory: FilePath) throws(FileError) -> PostmasterFile? {
         do throws(FileError) {
             return PostmasterFile(try FileReading.text(dataDirectory.appending("postmaster.pid"), limit: 8192))

@@ -1,29 +1,30 @@
-// Which process is the postmaster of a data directory? Its working directory and its start time tell, never its name alone.
+// Identifies the postmaster of a data directory by its working directory and start time, never by its name alone.
 
 import Glibc
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// What a look for the postmaster of a data directory has found.
+/// The result of searching for the postmaster of a data directory.
 package enum PostmasterSearch: Sendable {
     case found(Postmaster)
-    /// Nothing accepts connections there.
+    /// No server in the directory accepts connections.
     case stopped
-    /// There may be a server, so it must not be taken for stopped. The text says what keeps it from being known.
+    /// A server might be running, so it must not be treated as stopped. The value explains why this could not be
+    /// determined.
     case unclear(String)
 }
 
 extension Postmaster {
-    /// Looks for the postmaster that runs on the data directory, also one that this agent has not started (HA-017, HA-323).
+    /// Searches for the postmaster of the data directory, even if this agent did not start it (HA-017, HA-323).
     package static func find(
         dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> PostmasterSearch {
         let silence = "\(dataDirectory) did not answer in time, so whether PostgreSQL runs is not known"
-        // A quick answer could otherwise win against a deadline that is over.
+        // Without this check, a fast result could win the race against an expired deadline.
         guard time.now < deadline else { return .unclear(silence) }
         let name = programs.serverName
-        // The other half of the time is for the process table, which a dead disk doesn't hold up.
+        // Half of the time is reserved for searching the process table, which works even if the disk has failed.
         let patience = time.now + (deadline - time.now) / 2
         var owner = await offPool(by: patience, time: time) { () -> PidOwner in
             do throws(FileError) {
@@ -42,31 +43,34 @@ extension Postmaster {
     }
 }
 
-/// Which process has the pid now that a postmaster has left in its file.
+/// The process that currently has the PID recorded in postmaster.pid.
 package enum PidOwner: Sendable, Hashable {
     case postmaster(Int32)
-    /// None, or a dead one that has not been reaped yet.
+    /// No process has the PID, or only a zombie does.
     case nobody
-    /// Another program has the pid by now. `isElsewhere`: it works in another place, so it is no server of this directory.
+    /// An unrelated process has reused the PID. `isElsewhere` is true if it has a different working directory, which
+    /// proves that it is not a server of this data directory.
     case stranger(isElsewhere: Bool)
     case unclear(String)
 
-    /// Looks for a postmaster without reading its file. Blocking, but never on the data directory's disk.
+    /// Searches the process table for a postmaster without reading postmaster.pid. This call blocks, but never on the
+    /// data volume.
     static func search(_ dataDirectory: FilePath) -> PidOwner {
         var hidden: Int32?
         let parents = Set(ProcessTable.all().filter { isServerChild($0.pid) }.map(\.parent))
-        // This agent may have adopted a dead server's orphans, as the first process does.
+        // PID 1 and this agent are skipped, because they might have adopted the orphans of a dead server.
         for pid in parents.sorted() where pid > 1 && pid != Machine.processID {
             let words = ProcessTable.commandLine(of: pid)
             let place = ProcessTable.workingDirectory(of: pid)
             if place == dataDirectory || directoryArgument(words) == dataDirectory.string { return .postmaster(pid) }
-            // The data are this user's, and so is their postmaster.
+            // The postmaster runs as the owner of the data directory, so the agent must be able to signal it.
             if place == nil, directoryArgument(words) == nil, Glibc.kill(pid, 0) == 0 { hidden = pid }
         }
         return hidden.map { .unclear("a PostgreSQL server (pid \($0)) hides in which directory it works") } ?? .nobody
     }
 
-    /// A postmaster gives this title to every process that it starts, whatever the program's file is called.
+    /// Returns whether the process has the title that a postmaster gives all its children, regardless of the binary's
+    /// name.
     static func isServerChild(_ pid: Int32) -> Bool {
         ProcessTable.commandLine(of: pid).first?.hasPrefix("postgres: ") == true
     }
@@ -76,7 +80,7 @@ package enum PidOwner: Sendable, Hashable {
         return name == programName || name.hasPrefix("postgres") || name.hasPrefix("postmaster")
     }
 
-    /// What `-D` says on a postmaster's command line.
+    /// Returns the value of `-D` in a postmaster's command line.
     fileprivate static func directoryArgument(_ words: [String]) -> String? {
         for (index, word) in words.enumerated().dropFirst() where word.hasPrefix("-D") {
             return word == "-D" ? words.dropFirst(index + 1).first : String(word.dropFirst(2))
@@ -86,31 +90,31 @@ package enum PidOwner: Sendable, Hashable {
 }
 
 extension PostmasterFile {
-    /// Blocking.
+    /// Identifies the process that has this file's PID. This call blocks.
     package func owner(in dataDirectory: FilePath, programName: String) -> PidOwner {
         let number = abs(pid)
         if number == Machine.processID || number == Machine.parentProcessID { return .stranger(isElsewhere: true) }
         guard let entry = ProcessTable.entry(number) else {
-            // A mount option of /proc hides processes. Those of this user can be asked for all the same.
+            // The `hidepid` mount option of /proc can hide processes. Signal 0 still detects those of this user.
             return kill(number, 0) == 0 ? .unclear("/proc hides process \(number), which may be PostgreSQL") : .nobody
         }
         guard entry.isAlive else { return .nobody }
-        // A single-user server can't be told from a stranger, and accepts no connections.
+        // A single-user backend cannot be distinguished from an unrelated process, and accepts no connections.
         if pid < 0 { return .stranger(isElsewhere: false) }
         guard let place = ProcessTable.workingDirectory(of: pid) else { return ownerInHiding(entry, dataDirectory) }
         guard place == dataDirectory || FileReading.areSame(FilePath("/proc/\(pid)/cwd"), dataDirectory) else {
             return .stranger(isElsewhere: true)
         }
-        // A process that began before the file was written is the postmaster that wrote it. The clock may have been set
-        // since; then the process's name tells, or its children.
+        // A process that started before the file was written is the postmaster that wrote it. If the clock has been
+        // changed since then, the process is identified by its executable or its children.
         let isPostmaster =
             lead(of: entry).map { $0 <= Self.tolerance } == true || PidOwner.isCalledLikeServer(pid, programName)
             || hasServerChildren
         return isPostmaster ? .postmaster(pid) : .stranger(isElsewhere: false)
     }
 
-    /// A program with capabilities of its own hides its file and where it works, even from its own user. So do the processes
-    /// of other users.
+    /// Identifies a process whose executable and working directory are hidden. This applies to other users' processes,
+    /// and to binaries with file capabilities even for their own user.
     private func ownerInHiding(_ entry: ProcessEntry, _ dataDirectory: FilePath) -> PidOwner {
         if let lead = lead(of: entry), abs(lead) <= Self.tolerance { return .postmaster(pid) }
         guard hasServerChildren else { return .stranger(isElsewhere: false) }
@@ -125,7 +129,8 @@ extension PostmasterFile {
         ProcessTable.children(of: pid).contains { PidOwner.isServerChild($0.pid) }
     }
 
-    /// Seconds by which the process began after the server had; with more than a few it is another process.
+    /// Returns how many seconds after the recorded start time the process started. More than a few seconds means a
+    /// different process.
     private func lead(of entry: ProcessEntry) -> Int64? {
         guard let startTime, let started = ProcessTable.startTime(of: entry) else { return nil }
         return started.secondsSince1970 - startTime

@@ -1,4 +1,4 @@
-// Telling the postmaster what to do: stop, reload, promote, die.
+// Stops, reloads, promotes and kills the postmaster with signals.
 
 import Glibc
 import PatroniClusterModel
@@ -7,7 +7,7 @@ import PatroniSupport
 import SystemPackage
 
 extension StopMode {
-    /// The signal that means this mode to a postmaster (HA-315).
+    /// The signal that requests this shutdown mode (HA-315).
     package var signal: Int32 {
         switch self {
         case .smart: SIGTERM
@@ -18,10 +18,10 @@ extension StopMode {
 }
 
 extension Postmaster {
-    /// Tells the server to stop without waiting; true when it is gone already.
+    /// Requests a shutdown without waiting. Returns true if the postmaster has already exited.
     func signalStop(_ mode: StopMode) throws(PostmasterError) -> Bool { !(try send(mode.signal)) }
 
-    /// Stops the server and waits for its end until the deadline.
+    /// Requests a shutdown and waits until the postmaster exits or the deadline passes.
     package func stop(_ mode: StopMode, by deadline: Moment) async -> StopOutcome {
         do throws(PostmasterError) {
             if try signalStop(mode) { return .stopped }
@@ -29,8 +29,8 @@ extension Postmaster {
         return await process.waitForExit(by: deadline) ? .stopped : .stillRunning
     }
 
-    /// Kills the postmaster and every process of it, without a checkpoint: the last resort (HA-147). It is stopped
-    /// first so that it can't start others meanwhile.
+    /// Kills the postmaster and all its descendants without a checkpoint, as a last resort (HA-147). The postmaster is
+    /// suspended first, so that it cannot start new processes.
     package func kill(by deadline: Moment) async -> StopOutcome {
         let handle = process
         let children = await offPool { () -> [ProcessHandle] in
@@ -43,18 +43,18 @@ extension Postmaster {
         return .stopped
     }
 
-    /// Makes the server read its configuration files again.
+    /// Makes the server reload its configuration files.
     package func reload() throws(PostmasterError) { try send(SIGHUP, or: "PostgreSQL is not running") }
 
-    /// Reminds the startup process of a promote request or a new upstream: it can miss either for `wal_retrieve_retry_interval`
-    /// (5 s) when it comes at the wrong moment.
+    /// Wakes the startup process. If a promotion request or a new upstream arrives at the wrong moment, the process can
+    /// miss it for `wal_retrieve_retry_interval` (5 s).
     package func nudge() throws(PostmasterError) { try send(SIGHUP, or: "PostgreSQL is not running") }
 
-    /// Asks a standby to become a primary, as `pg_ctl promote --no-wait` does (HA-317).
+    /// Requests the promotion of a replica, like `pg_ctl promote --no-wait` (HA-317).
     ///
-    /// From the moment at which the file exists, any signal of a child can make the postmaster promote. So the permission is
-    /// asked right before, and a file that the server has not used by the end is removed. It needs no flushing: a server that
-    /// starts removes it.
+    /// Once the `promote` file exists, any signal from a child can make the postmaster promote. The lease is therefore
+    /// checked immediately before the file is created, and an unused file is removed on failure. The file needs no
+    /// fsync, because a starting server removes it.
     package func promote(time: any TimeSource = SystemTime()) async throws(PostmasterError) {
         let (path, permission, process) = (promoteFile, Permission.current, process)
         let result = await offPool { () -> Result<Void, PostmasterError> in
@@ -67,8 +67,9 @@ extension Postmaster {
             do throws(FileError) { try GroupAccess.createFile(path) } catch {
                 return .failure(PostmasterError(error.description))
             }
-            // Creating the file may have taken long, on a slow disk or a machine that sleeps. If the server has removed the
-            // file already, it is promoting: the caller sees that promotion, and judges it.
+            // Creating the file can take long if the disk is slow or the host is suspended, so the lease is checked
+            // again. If the server has already removed the file, it is promoting, and the caller validates that
+            // promotion.
             if let refusal = refusal() { return unlink(path.string) == 0 ? .failure(refusal) : .success(()) }
             var complaint = PostmasterError("PostgreSQL is not running")
             do throws(PatroniPlatform.Errno) { if try process.send(SIGUSR1) { return .success(()) } } catch {
@@ -80,8 +81,8 @@ extension Postmaster {
         try result.get()
     }
 
-    /// Removes the request of an agent that was killed before the server received it: any signal of a child could still promote
-    /// the server.
+    /// Removes a `promote` file left by an agent that was killed before it signalled the server. Any signal from a
+    /// child could otherwise still promote the server.
     func withdrawPromotion() async {
         let path = promoteFile
         _ = await offPool(by: time.now + .seconds(1), time: time) { unlink(path.string) }
@@ -93,7 +94,7 @@ extension Postmaster {
         if !(try send(signal)) { throw PostmasterError(complaint) }
     }
 
-    /// False when the process is gone.
+    /// Sends a signal. Returns false if the process has exited.
     private func send(_ signal: Int32) throws(PostmasterError) -> Bool {
         do throws(PatroniPlatform.Errno) { return try process.send(signal) } catch {
             throw Self.unreachable(process, error)

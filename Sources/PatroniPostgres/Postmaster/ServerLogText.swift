@@ -1,18 +1,19 @@
-// What a server's log tells about its end: the last fatal message, with those before it that explain it.
+// Extracts the reason for a server's exit from its log: the last fatal message and the preceding messages that explain
+// it.
 
 import PatroniSupport
 
-/// The messages of a server's log, whatever stands before them on the line (`log_line_prefix`).
+/// The messages in a server log, parsed independently of `log_line_prefix`.
 struct ServerLogText: Sendable, Hashable {
     struct Message: Sendable, Hashable {
         var severity: String
         var text: String
-        /// What follows as DETAIL, HINT and CONTEXT.
+        /// The DETAIL, HINT and CONTEXT lines of the message.
         var details: [String] = []
 
         var isFatal: Bool { severity == "FATAL" || severity == "PANIC" }
 
-        /// It ended a client's session or the WAL receiver, and not the server.
+        /// Whether the error terminated only a client session or the WAL receiver, and not the server.
         var isOfSession: Bool { Self.ofSessions.contains { text.hasPrefix($0) } }
 
         private static let ofSessions = [
@@ -26,7 +27,7 @@ struct ServerLogText: Sendable, Hashable {
 
     private(set) var messages: [Message] = []
 
-    /// `format`: as `log_destination` names it.
+    /// Parses a log. `format` is a value of `log_destination`.
     init(_ text: String, format: String = "stderr") {
         switch format {
         case "csvlog":
@@ -49,7 +50,7 @@ struct ServerLogText: Sendable, Hashable {
     }
 
     private mutating func read(_ line: String) {
-        // Two blanks follow the severity, in every language.
+        // In every locale, two spaces follow the severity.
         guard !line.hasPrefix("\t"), let mark = line.firstRange(of: ":  ") else { return }
         let word = line[..<mark.lowerBound].split { !$0.isLetter }.last.map { String($0) } ?? ""
         let text = String(line[mark.upperBound...])
@@ -61,7 +62,7 @@ struct ServerLogText: Sendable, Hashable {
         }
     }
 
-    /// The fields of a table with commas; a quoted field may hold commas, line breaks and doubled quotes.
+    /// Parses CSV. A quoted field can contain commas, line breaks and doubled quotes.
     private static func rows(_ text: String) -> [[String]] {
         var rows: [[String]] = []
         var row = [""]
@@ -84,10 +85,10 @@ struct ServerLogText: Sendable, Hashable {
         return rows + [row]
     }
 
-    /// Why the server ended, in one line and without passwords; nil when it has not said so.
+    /// The reason why the server exited, as one line with passwords redacted, or nil if the log has none.
     var complaint: String? {
         guard let last = messages.lastIndex(where: { $0.isFatal && !$0.isOfSession }) else { return nil }
-        // "configuration file … contains errors": the messages before it say which.
+        // For "configuration file … contains errors", the preceding messages describe the actual errors.
         let isSum = messages[last].text.hasSuffix("contains errors")
         let reasons = messages[..<last].reversed().prefix { message in
             switch message.severity {

@@ -1,4 +1,4 @@
-// The server's other processes: clients' backends while it stops, and what a killed postmaster left behind.
+// Inspects and terminates the postmaster's child processes during a shutdown, and after the postmaster was killed.
 
 import Glibc
 import PatroniClusterModel
@@ -7,34 +7,36 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// One process below a postmaster.
+/// A child process of the postmaster.
 struct ServerProcess: Sendable, Hashable {
     var pid: Int32
-    /// The title, e.g. `postgres: c: alice shop 10.0.0.7(4711) idle`.
+    /// The process title, such as `postgres: c: alice shop 10.0.0.7(4711) idle`.
     var title: String
-    /// SIGSTOP has stopped the process.
+    /// Whether the process is suspended by SIGSTOP.
     var isFrozen = false
 
     var isReceiver: Bool { title.contains("walreceiver") }
 
-    /// It streams to a standby.
+    /// Whether the process is a WAL sender.
     var isSender: Bool { title.contains("walsender ") }
 
-    /// How far it has sent, when its title says so: `walsender replicator 10.0.0.7(4711) streaming 0/3000148`.
+    /// The LSN that a WAL sender has sent, from a title such as `walsender replicator 10.0.0.7(4711) streaming
+    /// 0/3000148`.
     var sentPosition: LSN? {
         title.firstRange(of: " streaming ").flatMap { LSN(String(title[$0.upperBound...].prefix { $0 != " " })) }
     }
 
-    /// The WAL file that the archiver saves just now: `archiver archiving 000000010000000000000003`.
+    /// The WAL file that is being archived, from a title such as `archiver archiving 000000010000000000000003`.
     var archivedFile: String? {
         title.firstRange(of: "archiver archiving ").map { String(title[$0.upperBound...].prefix { $0 != " " }) }
     }
 
-    /// It serves a client; all others serve the server itself (HA-316). PostgreSQL 13 to 19.
+    /// Whether the process serves a client and is not a background process (HA-316). The titles cover PostgreSQL 13 to
+    /// 19.
     var isClientBackend: Bool {
         guard let colon = title.firstRange(of: "postgres: ") else { return false }
         let rest = title[colon.upperBound...]
-        // A cluster_name stands before the process's own words.
+        // If `cluster_name` is set, it precedes the process type.
         let words = rest.firstRange(of: ": ").map { rest[$0.upperBound...] } ?? rest
         return !Self.serverTitles.contains { rest.hasPrefix($0) || words.hasPrefix($0) }
     }
@@ -58,12 +60,12 @@ extension Postmaster {
         }
     }
 
-    /// What a stop that takes long may be waiting for.
+    /// Reports the processes that a slow shutdown might be waiting for.
     func lookWhileStopping(_ control: ControlState?) async -> StopSupervision.Look {
         let children = await children()
         let pid = pid
         let isFrozen = await offPool { () -> Bool in ProcessTable.entry(pid)?.isFrozen == true }
-        // A frozen session is ended by the postmaster in time; a frozen part of the server itself stops everything.
+        // The postmaster eventually kills a suspended session, but a suspended background process blocks the shutdown.
         let server = children.filter { !$0.isClientBackend && !$0.isSender }
         return StopSupervision.Look(
             control: control, clients: children.count(where: \.isClientBackend),
@@ -72,18 +74,19 @@ extension Postmaster {
             archiving: server.lazy.compactMap(\.archivedFile).first)
     }
 
-    /// Tells WAL receivers to end; returns how many there still are.
+    /// Sends SIGTERM to the WAL receivers and returns how many were still running.
     func endReceivers() async -> Int {
         let receivers = await children().filter(\.isReceiver).map(\.pid)
         await offPool { for pid in receivers { _ = try? ProcessHandle(pid: pid)?.send(SIGTERM) } }
         return receivers.count
     }
 
-    /// Ends senders, and wakes those that are frozen so that they can. The rest of the server goes on.
+    /// Terminates the given WAL senders, resuming suspended ones so that they can exit. The rest of the server keeps
+    /// running.
     package func endSenders(_ pids: [Int32]) async {
         let pid = pid
         await offPool {
-            // Only this postmaster's children: between two looks another process can get a pid.
+            // Only children of this postmaster are signalled, because a PID can be reused after it was observed.
             for child in ProcessTable.children(of: pid) where pids.contains(child.pid) {
                 guard let handle = ProcessHandle(pid: child.pid), handle.startTicks == child.startTicks else {
                     continue
@@ -94,13 +97,13 @@ extension Postmaster {
         }
     }
 
-    /// Ends the processes that a killed postmaster left behind. A new one refuses to start while they hold the
-    /// shared memory. True when none is left; nothing is touched while a postmaster lives.
+    /// Terminates the orphans of a killed postmaster, which prevent a new start while they are attached to the shared
+    /// memory. Returns true if none remain. Nothing is terminated while a postmaster is running.
     static func terminateLeftovers(
         dataDirectory: FilePath, programs: PostgresPrograms, by deadline: Moment, time: any TimeSource = SystemTime()
     ) async -> Bool {
         let name = programs.serverName
-        // First the polite way, in which a process still cleans up.
+        // SIGQUIT is tried first, because it lets a process clean up.
         for (signal, patience) in [(SIGQUIT, Duration.milliseconds(300)), (SIGKILL, .seconds(60))] {
             let leftovers = await offPool { () -> [ProcessHandle]? in findLeftovers(dataDirectory, name) }
             guard let leftovers else { return false }
@@ -112,8 +115,8 @@ extension Postmaster {
         return await offPool { () -> Bool in findLeftovers(dataDirectory, name)?.isEmpty ?? false }
     }
 
-    /// PostgreSQL processes that live in the data directory without a postmaster (each backend leads a session of
-    /// its own, so the directory is what they have in common); nil while there is a postmaster, or may be.
+    /// Returns the PostgreSQL processes that run in the data directory without a postmaster, or nil if a postmaster is
+    /// or might be running. They are matched by working directory, because each backend has its own session.
     private static func findLeftovers(_ dataDirectory: FilePath, _ programName: String) -> [ProcessHandle]? {
         guard let directory = FileReading.realPath(dataDirectory) else { return [] }
         if let file = PostmasterFile.read(dataDirectory) {
@@ -132,11 +135,13 @@ extension Postmaster {
         }.compactMap { ProcessHandle(pid: $0.pid) }
     }
 
-    /// Other users' processes hide their working directories, too. They are of other servers, and can't be ended from here.
+    /// Excludes other users' processes, whose working directories are also hidden. They belong to other servers and
+    /// cannot be signalled.
     private static func isOfThisUser(_ pid: Int32) -> Bool { Glibc.kill(pid, 0) == 0 }
 
-    /// True for a process that hides its working directory and has no postmaster any more. A postmaster would hide that
-    /// directory, too; the process that adopts orphans doesn't. An orphan has nothing left to do, whichever server it was of.
+    /// Returns whether a process with a hidden working directory has lost its postmaster. A postmaster's working
+    /// directory would also be hidden, but that of a process that adopts orphans is not. An orphan can be terminated
+    /// regardless of which server it belonged to.
     private static func hasLostItsPostmaster(_ entry: ProcessEntry) -> Bool {
         entry.parent == 1 || entry.parent == Machine.processID
             || ProcessTable.workingDirectory(of: entry.parent) != nil

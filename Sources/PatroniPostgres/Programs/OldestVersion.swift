@@ -1,10 +1,11 @@
-// Which PostgreSQL is too old to be managed.
+// The oldest supported PostgreSQL version.
 
-/// Before PostgreSQL 13 much of what is asked and written has other names, or other consequences (HA-404).
+/// Versions before PostgreSQL 13 are not supported, because many of the queries and settings have different names or
+/// effects there (HA-404).
 package enum OldestVersion {
     static let major = 13
 
-    /// Why a server of this major version is left alone; nil when it can be managed.
+    /// Returns the reason why this major version is not supported, or nil if it is.
     package static func obstacle(_ version: Int) -> String? {
         if version >= major { return nil }
         return "PostgreSQL \(version) is too old, \(major) is the oldest that can be managed: upgrade it first"

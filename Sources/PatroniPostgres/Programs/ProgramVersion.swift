@@ -1,10 +1,10 @@
-// Which PostgreSQL the installed programs belong to.
+// Determines the PostgreSQL version of the installed binaries.
 
 import PatroniPlatform
 import PatroniSupport
 
 extension PostgresPrograms {
-    /// The major version that `postgres --version` tells; nil when it can't be run.
+    /// Returns the major version from `postgres --version`, or nil if the binary cannot be run.
     package func majorVersion(by deadline: Moment) async -> Int? {
         guard let result = try? await run(.postgres, ["--version"], english: true, by: deadline),
             let word = result.output.split(separator: " ").first(where: { $0.first?.isNumber == true })

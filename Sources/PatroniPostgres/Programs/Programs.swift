@@ -1,10 +1,10 @@
-// Running PostgreSQL's programs and the operator's scripts: bounded in time and output, killed with all they started.
+// Runs PostgreSQL binaries and operator scripts with limits on time and output, and kills their descendants with them.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// PostgreSQL's own programs, by the names they have unless `bin_name` says otherwise.
+/// The PostgreSQL binaries with their default names, which `bin_name` can override.
 package enum PostgresProgram: String, Sendable, Hashable, CaseIterable {
     case postgres
     case initdb
@@ -16,15 +16,16 @@ package enum PostgresProgram: String, Sendable, Hashable, CaseIterable {
     case walDump = "pg_waldump"
 }
 
-/// Finds and runs programs.
+/// Locates and runs PostgreSQL binaries and other executables.
 package struct PostgresPrograms: Sendable, Hashable {
-    /// Empty: found through PATH.
+    /// The directory of the binaries, or an empty string to search PATH.
     package var binDirectory: FilePath
-    /// Custom names, `pg_ctl` → `pg_ctl15` (`bin_name`).
+    /// Custom binary names from `bin_name`, such as `pg_ctl15` for `pg_ctl`.
     package var programNames: [String: String]
-    /// Words before every command, e.g. `setpriv …`. Tests run as root, PostgreSQL refuses to.
+    /// Arguments that precede every command, such as `setpriv …`. Tests need them because they run as root, which
+    /// PostgreSQL does not allow.
     package var prefix: [String] = []
-    /// Applies to a run that does not specify its output.
+    /// The output mode for runs that do not specify one.
     var defaultOutput: ProgramOutput = .captured
 
     package init(binDirectory: FilePath, programNames: [String: String] = [:]) {
@@ -32,16 +33,16 @@ package struct PostgresPrograms: Sendable, Hashable {
         self.programNames = programNames
     }
 
-    /// The program's path, or its bare name when it is to be found through PATH.
+    /// Returns the path of the binary, or only its name if PATH is searched.
     package func path(_ program: PostgresProgram) -> String {
         let name = programNames[program.rawValue] ?? program.rawValue
         return binDirectory.appending(name).string
     }
 
-    /// What the server's program is called, as its processes show it.
+    /// The file name of the server binary, as it appears in the process table.
     var serverName: String { FilePath(path(.postgres)).fileName }
 
-    /// Runs one of PostgreSQL's programs. `english`: messages are parsed, so the locale is `C` (HA-322).
+    /// Runs a PostgreSQL binary. Set `english` to use the `C` locale if the output is parsed (HA-322).
     package func run(
         _ program: PostgresProgram, _ arguments: [String], environment: [String: String] = [:], english: Bool = false,
         input: String? = nil, output: ProgramOutput? = nil, by deadline: Moment

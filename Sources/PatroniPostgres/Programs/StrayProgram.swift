@@ -1,13 +1,13 @@
-// A program that works on the data directory though the agent that started it is gone.
+// Finds a tool that is still writing to the data directory after the agent that started it has died.
 
 import Glibc
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Programs have sessions of their own, so they outlive an agent that was killed. Starting PostgreSQL on files that one of
-/// them is still writing would damage them; and ending a copy would leave half of one, which only an operator may throw
-/// away. So the agent waits for the program's end.
+/// A tool left behind by a killed agent, which it outlives because it runs in its own session. The new agent waits for
+/// it to exit. Starting PostgreSQL on files that are being written would corrupt them, and terminating a base backup
+/// would leave partial data that only an operator may discard.
 struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
     var name: String
     var pid: Int32
@@ -16,7 +16,7 @@ struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
         "\(name) (pid \(pid)) of an agent that is gone still works on the data directory; waiting for its end"
     }
 
-    /// Nil when there is none. For an agent that has not started such a program itself yet.
+    /// Returns such a tool, or nil if there is none. Call this only before this agent has started one itself.
     static func find(
         workingOn dataDirectory: FilePath, _ programs: PostgresPrograms, by deadline: Moment
     ) async -> StrayProgram? {
@@ -35,8 +35,8 @@ struct StrayProgram: Sendable, Hashable, CustomStringConvertible {
         } ?? nil
     }
 
-    /// pg_basebackup receives WAL in a second process. Without the first, which leads their session, that one would go on
-    /// for ever to no purpose.
+    /// Returns whether the process is pg_basebackup's WAL streamer and its session leader has exited. Such a process
+    /// would run indefinitely.
     private static func isOrphanedHelper(_ process: ProcessEntry) -> Bool {
         process.session != process.pid && ProcessTable.entry(process.session)?.isAlive != true
     }

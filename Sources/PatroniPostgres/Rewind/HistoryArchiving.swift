@@ -1,4 +1,4 @@
-// Brings the timeline histories into the archive that a restore needs besides the newest one.
+// Archives the older timeline history files that a restore needs in addition to the newest one.
 
 import Logging
 import PatroniClusterModel
@@ -6,11 +6,11 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// What `archive_status` says of a timeline's history.
+/// The state of a timeline history file in `archive_status`.
 package enum HistoryMark: String, Sendable {
-    /// The archiver is to take the history.
+    /// The file is waiting to be archived.
     case ready
-    /// The archiver has taken the history, or need not.
+    /// The file has been archived or does not need to be.
     case done
 
     package func path(_ timeline: Timeline, in status: FilePath) -> FilePath {
@@ -26,21 +26,22 @@ package enum HistoryMark: String, Sendable {
     }
 }
 
-/// A restore to the latest timeline looks for one history after the other, and ends before the first number that the archive
-/// lacks. So the archive needs the histories of the numbers that a promotion has left out (``SkippedTimelines``). They follow the
-/// new timeline's own history, the highest first: a standby that finds one of them as the newest can't follow it, and refuses to
-/// start. The predecessor's own history is looked for, too: its primary may have died before it was archived.
+/// Fills the gaps in the archive's sequence of history files. A restore to the latest timeline fetches history files in
+/// order and stops at the first missing one, so the archive needs those of the timelines that a promotion skipped
+/// (``SkippedTimelines``). They are archived after the new timeline's own file, highest first, because a replica that
+/// found one of them as the newest would refuse to start. The file of the preceding timeline is also checked, because
+/// its primary might have died before archiving it.
 ///
-/// The server's archiver does the work, so that it makes no difference what the archive is. It must not be given a name that the
-/// archive has already: most archives refuse to replace a file, and the archiver tries the same one for ever.
+/// The server's archiver does the work, so any kind of archive is supported. It must not be given a file that is
+/// already archived, because most archives refuse to overwrite and the archiver would retry indefinitely.
 struct HistoryArchiving: Sendable {
     /// The archiver of the running primary.
     struct Archiver: Sendable {
-        /// Makes the archiver look for work now, instead of within a minute.
+        /// Wakes the archiver, which otherwise checks for work only once a minute.
         var wake: @Sendable () async -> Void
-        /// The file on which its last attempt failed; nil: it works.
+        /// Returns the file on which the archiver's last attempt failed, or nil if it succeeded.
         var failing: @Sendable () async -> String?
-        /// The server has ended.
+        /// Returns whether the server has exited.
         var isGone: @Sendable () -> Bool
 
     }
@@ -65,13 +66,14 @@ struct HistoryArchiving: Sendable {
         self.time = time
     }
 
-    /// An archive may be away for a while, and looks then as if it refused a file.
+    /// The number of attempts. A temporary outage of the archive is indistinguishable from a rejected file.
     var attempts = 6
     private static let pause: Duration = .seconds(600)
-    /// For how long the archiver may fail on a file before the request is taken back.
+    /// How long the archiver may fail on a file before the request is withdrawn.
     var patience: Duration = .seconds(10)
 
-    /// Returns when the archive has what it needs, the server has ended, or the task is cancelled. `own`: the primary's timeline.
+    /// Runs until the archive is complete, the server has exited or the task is cancelled. `own` is the primary's
+    /// timeline.
     func complete(_ own: Timeline) async {
         guard await waitUntilArchived(own) == .archived else { return }
         for attempt in 1...attempts {
@@ -82,7 +84,7 @@ struct HistoryArchiving: Sendable {
 
     private var isOver: Bool { Task.isCancelled || archiver.isGone() }
 
-    /// False: another attempt is needed.
+    /// Makes one attempt to archive the missing files. Returns false if another attempt is needed.
     private func pass(_ own: Timeline, isLast: Bool) async -> Bool {
         let files = files
         let older = await offPool { () -> [(timeline: Timeline, isLeftOut: Bool, mark: HistoryMark?)] in
@@ -93,7 +95,8 @@ struct HistoryArchiving: Sendable {
             }
         }
         if older.isEmpty { return true }
-        // That a history is not found says something only if the primary's own, which is archived, can be found.
+        // A failed lookup proves that a file is missing only if the primary's own history file, which is archived, can
+        // be fetched.
         let canLook = await isInArchive(own) == true
         var hasPredecessor = false
         for (timeline, isLeftOut, mark) in older where isLeftOut || canLook && !hasPredecessor {
@@ -102,7 +105,8 @@ struct HistoryArchiving: Sendable {
             case true?:
                 if !isLeftOut { hasPredecessor = true }
                 continue
-            // Without a mark the history was written for this promotion, and the archiver has never heard of it.
+            // A file without an archive status was written for this promotion and has never been submitted to the
+            // archiver.
             case nil where mark == .done || !isLeftOut: continue
             case false?, nil: break
             }
@@ -148,7 +152,8 @@ struct HistoryArchiving: Sendable {
         return outcome
     }
 
-    /// The outcome is `over`, too, when the archiver has nothing to do with the file: archiving is off.
+    /// Waits for the archiver. The outcome is also `stopped` if the file has no archive status because archiving is
+    /// off.
     private func waitUntilArchived(_ timeline: Timeline, mayRefuse: Bool = false) async -> Outcome {
         let status = files.archiveStatus
         var pause = Duration.milliseconds(100)
@@ -175,7 +180,8 @@ struct HistoryArchiving: Sendable {
 
     private static let restorePatience: Duration = .seconds(30)
 
-    /// Nil: unknown. `restore_command` fails for a missing file, and for much else.
+    /// Returns whether the archive has the file, or nil if that is unknown. `restore_command` fails for a missing file
+    /// and for many other reasons.
     private func isInArchive(_ timeline: Timeline) async -> Bool? {
         guard let restoreCommand else { return nil }
         let copy = files.wal.appending("patroni.history")
@@ -187,14 +193,14 @@ struct HistoryArchiving: Sendable {
             defer { try? FileTree.remove(copy) }
             return FileReading.exists(copy)
         }
-        // PostgreSQL's rule: an exit code from 126 on, or a signal, means that the command itself has failed.
+        // As in PostgreSQL, an exit code of 126 or higher or a signal means that the command itself failed.
         guard let result, case .exited(let code) = result.ending, code <= 125 else { return nil }
         return code == 0 && isThere
     }
 }
 
 extension HistoryArchiving.Archiver {
-    /// `local`: how this server is reached.
+    /// Creates the callbacks for a running server. `local` is the connection string for that server.
     init(_ postmaster: Postmaster, _ local: ConnectionString, time: any TimeSource = SystemTime()) {
         let lastFailure = """
             SELECT last_failed_wal FROM pg_catalog.pg_stat_archiver

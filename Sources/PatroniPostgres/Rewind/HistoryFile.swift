@@ -1,4 +1,4 @@
-// The files in which PostgreSQL notes how its timelines came about.
+// Reads and removes PostgreSQL's timeline history files.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -6,19 +6,20 @@ import PatroniSupport
 import SystemPackage
 
 package enum HistoryFile {
-    /// Where one timeline's file lies.
+    /// Returns the path of a timeline's history file.
     package static func path(of timeline: Timeline, in wal: FilePath) -> FilePath {
         wal.appending(timeline.rawValue.inFileName + ".history")
     }
 
-    /// The timelines before this one, and the path of the file that says so; nil when there is no file. Blocking.
+    /// Returns the history of a timeline and the path of its file, or nil if the file is missing. This call blocks.
     package static func read(_ timeline: Timeline, in wal: FilePath) -> (history: TimelineHistory, path: FilePath)? {
         let path = path(of: timeline, in: wal)
         guard let text = try? FileReading.text(path) else { return nil }
         return (TimelineHistory(historyFile: text), path)
     }
 
-    /// The newest timeline that the files tell of: a server that starts follows it. Blocking.
+    /// Returns the newest timeline that has a history file and was not skipped. A starting server follows it. This call
+    /// blocks.
     package static func newest(in wal: FilePath) -> (timeline: Timeline, history: TimelineHistory)? {
         for timeline in timelines(in: wal).sorted(by: >) {
             guard let found = read(timeline, in: wal) else { return nil }
@@ -33,7 +34,8 @@ package enum HistoryFile {
         }
     }
 
-    /// Removes the histories and the WAL of all timelines after this one. Returns how many files that were. Blocking.
+    /// Removes the history files and WAL of all timelines after `timeline`, and returns the number of files removed.
+    /// This call blocks.
     static func removeWAL(after timeline: Timeline, in wal: FilePath) throws(FileError) -> Int {
         var count = 0
         for name in try FileReading.names(in: wal) {
@@ -49,6 +51,6 @@ package enum HistoryFile {
 }
 
 extension BinaryInteger {
-    /// A number as it stands in the names of WAL files: `0000000A`.
+    /// The number as eight hexadecimal digits, as in WAL file names: `0000000A`.
     package var inFileName: String { padded(8, radix: 16, uppercase: true) }
 }

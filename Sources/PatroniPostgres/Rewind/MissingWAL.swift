@@ -1,10 +1,11 @@
-// Fetching WAL files that pg_rewind misses, for servers whose pg_rewind can't do it (HA-242).
+// Identifies the WAL segments that must be fetched for a pg_rewind that cannot restore them itself (HA-242).
 
 import PatroniPlatform
 import SystemPackage
 
 enum MissingWAL {
-    /// The segment that pg_rewind could not open, from what it wrote; nil when it failed for another reason.
+    /// Returns the segment that pg_rewind could not open according to its output, or nil if it failed for another
+    /// reason.
     static func segment(inOutput text: String) -> String? {
         for line in text.split(separator: "\n") {
             guard let start = line.firstRange(of: "could not open file \"") else { continue }

@@ -1,4 +1,4 @@
-// WAL that a stopped server has received, hasn't replayed, and must not follow: the leader never wrote it.
+// Removes WAL that a stopped server received but must not replay, because it is not part of the leader's history.
 
 import Logging
 import PatroniClusterModel
@@ -8,9 +8,9 @@ import PatroniSupport
 import SystemPackage
 
 extension Rewind {
-    /// A server that starts follows the newest timeline that its files know of, whatever its control data say. If that is
-    /// not the leader's, though it may have the same number, its files are removed, as pg_rewind would do, which sees no
-    /// need to act here. What they hold was never replayed.
+    /// Removes the files of a newer timeline that is not the leader's, even if it has the same ID. A starting server
+    /// would follow the newest timeline in `pg_wal` regardless of its control data. pg_rewind takes no action in this
+    /// case, because that WAL was never replayed.
     func removeForeignWAL(
         after local: LocalPosition, _ leaderTimeline: Timeline, _ history: TimelineHistory?, _ leader: ServerAddress,
         by deadline: Moment

@@ -1,4 +1,5 @@
-// Where the leader's history leaves this server's: what lies behind is lost when the server is rewound or copied anew.
+// Finds the point at which this server's history diverges from the leader's. The WAL after it is lost when the server
+// is rewound or reinitialized.
 
 import PatroniClusterModel
 import PatroniHA
@@ -6,13 +7,13 @@ import PatroniPlatform
 import PatroniSupport
 
 package struct Fork: Sendable, Hashable {
-    /// The last timeline that both have in common.
+    /// The last timeline that both servers share.
     package var timeline: Timeline
     package var position: LSN
-    /// This server's timelines, the newest first.
+    /// This server's timelines, newest first.
     package var own: [Timeline]
     package var systemIdentifier: SystemIdentifier
-    /// How far this server's WAL reaches at least, by its control data.
+    /// A lower bound for the end of this server's WAL, from its control data.
     package var reached: LSN
 
     package init(timeline: Timeline, position: LSN, own: [Timeline], systemIdentifier: SystemIdentifier, reached: LSN) {
@@ -25,14 +26,14 @@ package struct Fork: Sendable, Hashable {
 }
 
 package enum ForkAnswer: Sendable, Hashable {
-    /// All that this server has, the leader has, too, or will send.
+    /// The server has not diverged. All of its WAL is part of the leader's history.
     case none
     case at(Fork)
     case unknown(String)
 }
 
 extension Rewind {
-    /// The server must be stopped.
+    /// Finds the point at which this server diverged from the leader. The server must be stopped.
     package func fork(from leader: ServerAddress, by deadline: Moment) async -> ForkAnswer {
         let control: ControlData
         do throws(ControlDataError) { control = try await reader.read(by: deadline) } catch {
@@ -65,7 +66,7 @@ extension Rewind {
                     reached: reached)
             )
         }
-        // How far both have got makes no difference to where their histories part.
+        // The fork point does not depend on how much WAL either server has, so both ends are unbounded.
         let endless = LocalPosition.standby(own, replayed: LSN(.max))
         guard
             let common = DivergenceCheck.shared(
@@ -73,7 +74,7 @@ extension Rewind {
                 leaderEnd: LSN(.max))
         else { return .unknown("the histories have nothing in common") }
         if common.end != LSN(.max) { return at(common.timeline, common.end) }
-        // Two promotions may have taken the same number.
+        // Two promotions might have chosen the same timeline ID, so the WAL contents are compared.
         let part = SharedLog(
             timeline: common.timeline, begin: common.begin, end: min(max(reached, common.begin), identity.position))
         guard part.begin > .zero, part.begin < part.end else { return .none }

@@ -1,4 +1,5 @@
-// Bringing a diverged server back to the leader's history: finding out, pg_rewind, and crash recovery before it.
+// Returns a diverged server to the leader's history: detects the divergence, runs crash recovery if needed, and runs
+// pg_rewind.
 
 import Logging
 import PatroniClusterModel
@@ -27,15 +28,15 @@ package struct Rewind: Sendable {
     }
     var reader: ControlDataReader { ControlDataReader(dataDirectory: server.files.data, programs: programs) }
 
-    /// WAL that waits for the archive may be lost afterwards.
+    /// Archives pending WAL first, because a rewind or crash recovery can destroy it.
     private func saveWaiting(by deadline: Moment) async {
         await archiving.saveWaiting(await values.archive(by: min(deadline, time.now + .seconds(60))), by: deadline)
     }
 
-    // MARK: finding out
+    // MARK: Divergence detection
 
-    /// Compares with the leader (HA-236, HA-237). Never says "same" without having asked.
-    /// `isStopped`: WAL that the server has received and not replayed is looked at, too.
+    /// Compares the local history with the leader's (HA-236, HA-237). The verdict is never `same` unless the leader was
+    /// queried. If `isStopped` is true, WAL that was received but not replayed is also checked.
     func check(
         _ local: LocalPosition, isStopped: Bool = false, against leader: ServerAddress, by deadline: Moment
     ) async -> DivergenceVerdict {
@@ -59,7 +60,8 @@ package struct Rewind: Sendable {
                     logger.info("primary: history=\(text)")
                     history = TimelineHistory(historyFile: text)
                 } catch {
-                    // The file may have been removed: for a timeline that this server has too, the number has to do.
+                    // The history file might have been removed. If this server also has that timeline, comparing IDs is
+                    // sufficient.
                     guard case .server = error, identity.timeline <= local.timeline else { throw error }
                     logger.warning("the leader has no history of timeline \(identity.timeline): \(error)")
                 }
@@ -91,8 +93,8 @@ package struct Rewind: Sendable {
         return DivergenceCheck.judge(checkpointEnd: end, switchpoint: switchpoint)
     }
 
-    /// Another database has diverged from this one in every way, and that must cost no data: `standby_cluster` may name the
-    /// wrong server.
+    /// Returns an error message unless the leader has the same system identifier. A different cluster appears
+    /// completely diverged, but that must not cause data loss, because `standby_cluster` might name the wrong server.
     private func foreign(_ identity: SystemIdentity, _ leader: ServerAddress, by deadline: Moment) async -> String? {
         let problem: String
         do throws(ControlDataError) {
@@ -105,8 +107,8 @@ package struct Rewind: Sendable {
         return problem
     }
 
-    /// Numbers alone don't tell whether a timeline is the leader's, so the WAL is compared. Where its bytes can't be read,
-    /// the numbers have to do.
+    /// Compares WAL contents with the leader's, because equal timeline IDs do not prove an equal history. If the WAL
+    /// cannot be read, the result is unknown and only the IDs are used.
     func bytes(
         of part: SharedLog, ours: [Timeline], theirs: [Timeline], _ leader: ServerAddress, by deadline: Moment
     ) async -> LogComparison {
@@ -122,8 +124,9 @@ package struct Rewind: Sendable {
         } catch { return .unknown("\(error)") }
     }
 
-    /// Why the leader can't be used; nil when it is a primary that answers. `mayRefuse`: a refused login is no obstacle, as
-    /// the leader's walsender tells enough.
+    /// Returns the reason why the leader cannot serve as the source, or nil if it is a reachable primary. If
+    /// `mayRefuse` is true, a rejected login is tolerated, because the replication connection provides enough
+    /// information.
     private func problem(
         with leader: ServerAddress, mayRefuse: Bool = false, by deadline: Moment
     ) async -> String? {
@@ -141,15 +144,15 @@ package struct Rewind: Sendable {
         }
     }
 
-    /// The connection to the source.
+    /// Returns the connection string for pg_rewind's source server.
     package func source(_ leader: ServerAddress) -> ConnectionString {
         server.connection(toLeader: leader, as: server.rewindUser)
     }
 
     // MARK: crash recovery
 
-    /// Lets a crashed server recover by itself, without connections and without archiving, so that its control data say where
-    /// its WAL ends (HA-077). The server must be stopped. Returns what was wrong, nil when it worked.
+    /// Runs crash recovery without connections or archiving, so that the control data shows where the WAL ends
+    /// (HA-077). The server must be stopped. Returns an error message, or nil on success.
     func recoverInSingleUserMode(by deadline: Moment = .distantFuture) async -> String? {
         let data = server.files.data
         if server.version >= 150_000, await offPool({ FileReading.exists(data.appending("backup_label")) }) {
@@ -164,7 +167,8 @@ package struct Rewind: Sendable {
         options["config_file"] = server.files.configuration.string
         options["archive_mode"] = "on"
         options["archive_command"] = "false"
-        // The checkpoint at the end would recycle what pg_rewind needs, and what tells which transactions are lost.
+        // The end-of-recovery checkpoint would otherwise recycle WAL that pg_rewind and the lost transaction analysis
+        // need.
         options["wal_keep_size"] = "1048576"
         var arguments = ["--single", "-D", data.string]
         for (name, value) in options.sorted(by: { $0.key < $1.key }) { arguments += ["-c", "\(name)=\(value)"] }
@@ -179,7 +183,7 @@ package struct Rewind: Sendable {
         } catch { return error.description }
     }
 
-    /// The settings of the last start: recovery refuses to run with smaller ones.
+    /// Returns the options of the previous start, because recovery refuses to run with lower limits.
     private func lastOptions() async -> [String: String] {
         let path = server.files.data.appending("postmaster.opts")
         let text = await offPool { () -> String in (try? FileReading.text(path)) ?? "" }
@@ -197,8 +201,9 @@ package struct Rewind: Sendable {
 
     // MARK: rewinding
 
-    /// A remote primary doesn't publish whether it has written a checkpoint since its promotion. A superuser makes it write
-    /// one, other users look for one (HA-239, HA-229). Returns what was wrong, nil when a rewind may begin.
+    /// Ensures that a remote primary has completed a checkpoint since its promotion, which it does not publish. A
+    /// superuser runs one, and other users only check for one (HA-239, HA-229). Returns an error message, or nil if the
+    /// rewind can start.
     func checkpoint(on remote: ServerAddress) async -> String? {
         let isSuperuser = server.settings.rewind == nil
         do throws(SQLError) {
@@ -220,16 +225,16 @@ package struct Rewind: Sendable {
          FROM pg_catalog.pg_control_checkpoint()
         """
 
-    /// Rewinds the stopped server to `leader`, whose promotion must be in its control data by now (HA-239, HA-240).
-    /// Afterwards the files of the source are here: apply the configuration before the start. `keep` is called before anything
-    /// is overwritten.
+    /// Rewinds the stopped server to `leader`, whose control data must already reflect its promotion (HA-239, HA-240).
+    /// The rewind copies the source's configuration files, so apply the configuration before the next start. `keep` is
+    /// called before anything is overwritten.
     func run(
         from leader: ServerAddress, by deadline: Moment = .distantFuture, keep: () async -> Void = {}
     ) async -> RewindOutcome {
         await saveWaiting(by: deadline)
         if let problem = await problem(with: leader, by: soon) { return .notNow(problem) }
-        // pg_rewind would try this itself, and fail on a server that was killed as a standby: single-user mode can't run one
-        // (HA-243).
+        // pg_rewind would run crash recovery itself, but fails on a crashed replica, because single-user mode does not
+        // support standby mode (HA-243).
         if (try? await reader.read(by: soon))?.state.isUnclean == true,
             let problem = await recoverInSingleUserMode(by: deadline)
         {
@@ -242,7 +247,7 @@ package struct Rewind: Sendable {
         environment["PGOPTIONS"] = SessionParameters(version: server.version).options
         let text = connection.withoutPassword().text(version: server.version)
         logger.info("running pg_rewind from \(Redaction.text(text))")
-        // Without this command pg_rewind may fail for good, so a busy machine gets its time to tell.
+        // Without `restore_command`, pg_rewind might fail permanently, so the lookup has a long timeout for busy hosts.
         let restore = await values.value("restore_command", by: time.now + .seconds(60)) ?? ""
         let failure: String
         var wasKilled = false
@@ -259,8 +264,8 @@ package struct Rewind: Sendable {
             if case .cancelled = error { return .cancelled }
             failure = error.description
         }
-        // A kill (by an operator, or a kernel short of memory) proves nothing about the data: only another run can finish
-        // what this one left half done, and starting the server on it would be wrong.
+        // A kill by an operator or the OOM killer does not show that the data is unusable. The server must not start on
+        // a partially rewound directory, so pg_rewind has to run again.
         if wasKilled {
             logger.warning("pg_rewind was killed")
         } else if await problem(with: leader, by: soon) == nil {
@@ -269,12 +274,13 @@ package struct Rewind: Sendable {
         } else {
             logger.warning("Failed to rewind because primary \(leader) become unreachable")
         }
-        // The attempt itself may have damaged the control file (HA-401).
+        // The failed attempt might have damaged the control file (HA-401).
         let canTryAgain = (try? await reader.read(by: soon))?.allowsRewind == true
         return .failed(failure, isFinal: !canTryAgain)
     }
 
-    /// What PostgreSQL has against its settings and files: those are to be mended, and the data must not be thrown away for them.
+    /// Returns PostgreSQL's error about its settings and files. Such an error must be fixed, and must not cause the
+    /// data to be discarded.
     private func settingsComplaint() async -> String? {
         let launch = PostmasterLaunch(dataDirectory: server.files.data, configurationFile: server.files.configuration)
         return await PostmasterFailure(
@@ -283,13 +289,14 @@ package struct Rewind: Sendable {
         .settingsComplaint(by: soon)
     }
 
-    /// pg_rewind compares only the timelines in both control data, and leaves everything as it is when they are the same.
+    /// Returns whether pg_rewind did nothing because both control files show the same timeline, which is all that it
+    /// compares.
     static func sawSameTimeline(_ output: String) -> Bool {
         output.contains("source and target cluster are on the same timeline")
     }
 
-    /// pg_rewind did nothing: the leader's control data may still speak of the time before its promotion; otherwise no
-    /// further attempt will do more.
+    /// Returns the outcome after pg_rewind did nothing. A retry can succeed only if the leader's control data still
+    /// predates its promotion.
     private func refused(by leader: ServerAddress) async -> RewindOutcome {
         do throws(SQLError) {
             let connection = try await SQLConnection.open(source(leader), by: soon, time: time)
@@ -300,8 +307,9 @@ package struct Rewind: Sendable {
         return .failed("pg_rewind can't tell our timeline from the leader's: it has the same number", isFinal: true)
     }
 
-    /// pg_rewind makes this server recover up to the source's insert position. After a segment switch that lies behind a page
-    /// header which is not written yet: without a further record on the source this server would never accept connections.
+    /// Writes a WAL record on the source. A rewound server must recover up to the source's insert LSN, which after a
+    /// segment switch lies past a page header that is not yet written. Without another record, the server would never
+    /// accept connections.
     private func moveOn(_ source: ConnectionString) async {
         var source = source
         source["options"] = "-c synchronous_commit=off"
@@ -310,10 +318,10 @@ package struct Rewind: Sendable {
         await connection.close()
     }
 
-    /// For one short question within a long job.
+    /// The deadline for one short query within a long job.
     private var soon: Moment { time.now + .seconds(10) }
 
-    /// Runs pg_rewind, again as long as all it lacks is a WAL file that the archive has.
+    /// Runs pg_rewind, and retries for as long as it fails only on a WAL segment that can be fetched from the archive.
     private func rewind(
         _ arguments: [String], _ environment: [String: String], _ restore: String, by deadline: Moment
     ) async throws(ProgramError) -> ProgramResult {
@@ -329,7 +337,7 @@ package struct Rewind: Sendable {
         }
     }
 
-    /// One segment may have to come from far away.
+    /// The timeout for fetching one segment, which might come from a slow remote archive.
     private static let restorePatience: Duration = .seconds(600)
 
     private func fetch(_ segment: String, _ restore: String, by deadline: Moment) async throws(ProgramError) -> Bool {
@@ -351,7 +359,7 @@ package struct Rewind: Sendable {
     private func arguments(_ source: String, restore: String) -> [String] {
         var arguments: [String] = []
         let isConfigurationInside = server.files.configurationDirectory == server.files.data
-        // Before 15 pg_rewind looks for postgresql.conf in the data directory only.
+        // Before version 15, pg_rewind reads postgresql.conf only from the data directory.
         if !restore.isEmpty, isConfigurationInside || server.version >= 150_000 {
             arguments.append("--restore-target-wal")
             if !isConfigurationInside { arguments.append("--config-file=\(server.files.configuration)") }

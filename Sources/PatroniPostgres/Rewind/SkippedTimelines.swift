@@ -1,20 +1,22 @@
-// Timelines that belong to other promotions: PostgreSQL must leave their numbers out.
+// Makes PostgreSQL skip timeline IDs that belong to other promotions.
 
 import PatroniClusterModel
 import PatroniPlatform
 import SystemPackage
 
-/// A promotion begins the timeline after the last one whose history file is there, without a gap. So a number is left out by
-/// writing such a file, with a history that no server can follow: one that left the current timeline before its first record.
+/// Writes placeholder history files. A promotion takes the first timeline ID that has no history file, so an ID is
+/// skipped by writing such a file. No server can follow its history, which leaves the current timeline before the first
+/// record.
 ///
-/// The file stays. Standbys on older timelines ask the primary for every history up to its own, and a restore from the
-/// archive looks for one after the other: ``HistoryArchiving`` brings it there once the new timeline's own history is in it.
+/// The file is kept, because replicas on older timelines request every history file up to the primary's, and a restore
+/// fetches them in order. ``TimelineHistoryArchiver`` archives it after the new timeline's own history file.
 enum SkippedTimelines {
     private static let reason = "given to another promotion"
 
     static func isOurs(_ history: TimelineHistory) -> Bool { history.rows.last?.reason == reason }
 
-    /// Belongs right before the promotion: a standby that starts would try to follow the file's timeline. Blocking.
+    /// Writes the placeholders. Call this immediately before the promotion, because a starting replica would try to
+    /// follow their timeline. This call blocks.
     static func write(
         _ timelines: [Timeline], leaving own: Timeline, in wal: FilePath
     ) throws(FileError) {
@@ -25,7 +27,7 @@ enum SkippedTimelines {
         }
     }
 
-    /// Removes what is left of a promotion that did not take place. Returns the timelines. Blocking.
+    /// Removes the placeholders of a promotion that did not take place, and returns their timelines. This call blocks.
     static func removeUnused(in wal: FilePath) throws(FileError) -> [Timeline] {
         var removed: [Timeline] = []
         for timeline in HistoryFile.timelines(in: wal).sorted(by: >) {

@@ -8,9 +8,10 @@ import PatroniSupport
 import PatroniWAL
 import SystemPackage
 
-/// A primary that fails while it writes a record across a segment boundary, typically on a full volume, leaves the first part
-/// of that record behind. The new timeline begins where the record begins. A replica that has the first part requests the rest
-/// from the next segment, which the new leader has not reached, and waits until the leader has. pg_rewind finds nothing to do.
+/// A primary that fails while it writes a record across a segment boundary, typically on a full volume, leaves the
+/// first part of that record behind. The new timeline begins where the record begins. A replica that has the first part
+/// requests the rest from the next segment, and waits until the new leader has reached that segment. pg_rewind detects
+/// no divergence.
 struct TornRecord: Sendable, Hashable {
     var timeline: Timeline
     var position: LSN
@@ -18,7 +19,8 @@ struct TornRecord: Sendable, Hashable {
 
     private static let pageSize: UInt64 = 8192
 
-    /// Returns nil unless `standby` has replayed exactly up to the switch point and requests WAL beyond the leader's end.
+    /// Returns nil unless `standby` has replayed exactly up to the switch point and is requesting WAL beyond the
+    /// leader's current LSN.
     static func find(
         on standby: RunningServer, segmentSize: UInt64, leader: ConnectionString, by deadline: Moment,
         time: any TimeSource = SystemTime()
@@ -40,7 +42,8 @@ struct TornRecord: Sendable, Hashable {
         return TornRecord(timeline: timeline, position: progress.replayed, segmentSize: segmentSize)
     }
 
-    /// Sets the record's length to zero, which marks the end of WAL. Needs no free space. The server must be stopped. Blocking.
+    /// Sets the record's length to zero, which marks the end of WAL and needs no free space. The server must be
+    /// stopped. This call blocks.
     func erase(in walDirectory: FilePath) throws(FileError) {
         let piece = WALPiece(start: position, count: 4)
         let path = walDirectory.appending(piece.file(timeline, segment: segmentSize))

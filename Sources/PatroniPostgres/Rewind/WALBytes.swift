@@ -1,5 +1,5 @@
-// Bytes of WAL, here and on the leader. Two promotions that don't know of each other may take the same timeline number;
-// what they write is never the same, for their first record holds the time.
+// Compares local WAL with the leader's byte by byte. Two independent promotions can choose the same timeline ID, but
+// their WAL always differs, because the first record contains a timestamp.
 
 import PatroniClusterModel
 import PatroniHA
@@ -7,12 +7,12 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A few bytes of WAL within one segment.
+/// A short byte range of WAL within one segment.
 struct WALPiece: Sendable, Hashable {
     var start: LSN
     var count: Int
 
-    /// What is worth looking at between two positions: the first record, and the last page before the end.
+    /// Returns the ranges to compare between two LSNs: the first record and the last page.
     static func pieces(from begin: LSN, to end: LSN, segment: UInt64) -> [WALPiece] {
         guard begin < end, segment > 0 else { return [] }
         var pieces: [WALPiece] = []
@@ -26,7 +26,7 @@ struct WALPiece: Sendable, Hashable {
         return pieces
     }
 
-    /// The file of `timeline` that holds the piece.
+    /// Returns the name of the segment file that contains the range on `timeline`.
     func file(_ timeline: Timeline, segment: UInt64) -> String {
         let number = start.rawValue / segment
         let perName = 0x1_0000_0000 / segment
@@ -36,7 +36,7 @@ struct WALPiece: Sendable, Hashable {
     func offset(segment: UInt64) -> Int { Int(start.rawValue % segment) }
 }
 
-/// Compares through a connection to the leader, whose user may read files as pg_rewind does.
+/// Compares WAL through a connection to the leader. The user needs the same file-reading privileges as pg_rewind.
 struct WALBytes {
     let wal: FilePath
     let leader: SQLConnection
@@ -48,7 +48,8 @@ struct WALBytes {
         SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1, $2::bigint, $3::bigint, true), 'hex') AS bytes
         """
 
-    /// `ours`, `theirs`: later timelines, under whose names either server may have a copy of the same segment.
+    /// Compares samples of `part` on both servers. `ours` and `theirs` are later timelines under whose names the local
+    /// server and the leader might have a copy of the same segment.
     func compare(
         _ part: SharedLog, ours: [Timeline], theirs: [Timeline], by deadline: Moment
     ) async -> LogComparison {
@@ -82,7 +83,7 @@ struct WALBytes {
         return nil
     }
 
-    /// The leader's bytes; nil when no file has all of them.
+    /// Reads the range from the leader. Returns nil if no file contains all of it.
     private func other(
         _ piece: WALPiece, _ timelines: [Timeline], _ segment: UInt64, by deadline: Moment
     ) async throws(SQLError) -> [UInt8]? {

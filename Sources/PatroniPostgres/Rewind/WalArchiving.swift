@@ -1,4 +1,4 @@
-// Saving files of WAL that wait for the archive before a rewind or a crash recovery may destroy them (HA-238).
+// Archives pending WAL files before a rewind or crash recovery can destroy them (HA-238).
 
 import Glibc
 import Logging
@@ -12,12 +12,12 @@ struct WalArchiving: Sendable {
     let logger: Logger
     var time: any TimeSource = SystemTime()
 
-    /// Longer than a working archive takes with segments of the usual size.
+    /// The base timeout per file, which is longer than a working archive needs for a segment of the default size.
     var patience: Duration = .seconds(20)
-    /// Of a file's size one second more is granted for each of these.
+    /// The slowest accepted transfer rate in bytes per second. The timeout is extended in proportion to the file size.
     private static let slowest = 4 << 20
 
-    /// Saves what waits, as far as the archive can be reached without a running server.
+    /// Archives the pending files if that is possible without a running server, and otherwise logs a warning.
     func saveWaiting(_ archive: WalArchive, by deadline: Moment) async {
         switch archive {
         case .off: return
@@ -33,9 +33,9 @@ struct WalArchiving: Sendable {
         logger.warning("\(waiting.count) files wait for the archive and stay where they are: \(why)")
     }
 
-    /// Runs the archive command for every file marked `.ready` and marks it `.done`. After a promotion the new primary may have
-    /// recycled these segments already: then this is the only copy. Failures are logged, not fatal; an archive that does not
-    /// answer is not asked again, as the server has to come back without it, too.
+    /// Runs the archive command for every file marked `.ready` and marks it `.done`. These can be the only copies,
+    /// because the new primary might have recycled the segments. Failures are only logged. After a timeout the
+    /// remaining files are skipped, because the server must rejoin even without the archive.
     func archiveReady(_ command: String, by deadline: Moment) async {
         let waiting = await ready()
         for (index, file) in waiting.enumerated() {
@@ -69,7 +69,7 @@ struct WalArchiving: Sendable {
         }
     }
 
-    /// Runs the archive command for one file; returns what was wrong, nil when it worked.
+    /// Runs the archive command for one file. Returns an error message, or nil on success.
     func archive(_ file: String, _ command: String, by deadline: Moment) async -> String? {
         do throws(ProgramError) { return try await run(command, for: file, by: deadline) } catch {
             return error.description
@@ -77,17 +77,18 @@ struct WalArchiving: Sendable {
     }
 
     private func run(_ command: String, for file: String, by deadline: Moment) async throws(ProgramError) -> String? {
-        // The path is relative, as PostgreSQL's is, so that the shell does not interpret the name of the data directory.
+        // As in PostgreSQL, the path is relative, so that the shell does not interpret the name of the data directory.
         let line = ArchiveCommand.text(command, path: "pg_wal/\(file)", file: file)
         logger.info("Trying to archive \(file): \(line)")
-        // The server runs it in its data directory, where commands may name files relatively; through a shell, as PostgreSQL
-        // does it (HA-402).
+        // Like PostgreSQL, this runs the command through a shell in the data directory, because it can use relative
+        // paths (HA-402).
         let result = try await programs.run(
             "/bin/sh", ["-c", "cd \"$1\" && eval \"$2\"", "archive", files.data.string, line], by: deadline)
         return result.isSuccess ? nil : result.complaint
     }
 
-    /// Files that exist and wait, histories first and then the oldest, as the archiver takes them.
+    /// Returns the existing files that are marked `.ready` in the archiver's order: history files first, then oldest
+    /// first.
     func ready() async -> [String] {
         let files = files
         return await offPool { () -> [String] in
@@ -99,7 +100,8 @@ struct WalArchiving: Sendable {
         }
     }
 
-    /// What the archiver takes: segments, histories, and what backups leave behind.
+    /// Returns whether the archiver handles a file with this name: a segment, a timeline history file or a backup
+    /// history file.
     static func isArchived(_ name: String) -> Bool {
         isSegment(name) || isHistory(name)
             || name.hasSuffix(".backup") && name.utf8.count > 24 && isSegment(String(name.prefix(24)))
@@ -128,8 +130,9 @@ struct WalArchiving: Sendable {
         }
     }
 
-    /// Forgets which segments wait: a crash recovery must not archive WAL that may be thrown away, and PostgreSQL marks
-    /// those again that are kept. It doesn't mark histories again, so their marks stay.
+    /// Clears `archive_status`, so that crash recovery does not archive WAL that might be discarded. PostgreSQL
+    /// re-creates the status files of retained segments. It does not re-create those of history files, so they are
+    /// kept.
     func clearStatus() async {
         let (files, logger) = (files, logger)
         await offPool { () -> Void in

@@ -1,11 +1,11 @@
-// Splits an operator's command line into words as a POSIX shell does, without ever starting a shell.
+// Splits a configured command line into words by POSIX shell rules, without starting a shell.
 
-/// A command and its first arguments, as the configuration gives them.
+/// An executable and its initial arguments, parsed from the configuration.
 package struct CommandWords: Sendable, Hashable {
     package var executable: String
     package var arguments: [String]
 
-    /// Nil when there is no word in it, or a quote is not closed.
+    /// Returns nil if the command is empty or has an unterminated quote.
     package init?(_ text: String) {
         var words: [String] = []
         var word = String.UnicodeScalarView()
@@ -56,9 +56,10 @@ package struct CommandWords: Sendable, Hashable {
     }
 }
 
-/// The placeholders of archive_command and restore_command.
+/// Expands the placeholders of `archive_command` and `restore_command`.
 package enum ArchiveCommand {
-    /// `%p` is the file's path, `%f` its name, `%r` the oldest file that is needed, `%%` a percent sign.
+    /// Replaces `%p` with the file's path, `%f` with its name, `%r` with the oldest required file and `%%` with a
+    /// percent sign.
     package static func text(_ template: String, path: String, file: String) -> String {
         var out = ""
         var rest = Substring(template)

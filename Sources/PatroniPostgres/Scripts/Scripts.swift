@@ -1,4 +1,4 @@
-// Runs the operator's scripts: callbacks, which are told what happens, and hooks, whose end is waited for.
+// Runs the operator's scripts: callbacks, which run in the background, and hooks, which the agent waits for.
 
 import Logging
 import PatroniClusterModel
@@ -7,7 +7,7 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// The scripts of one member; follows the configuration.
+/// Runs a member's callbacks and hooks with the current configuration.
 actor Scripts: RoleCallbacks {
     private let scope: String
     private let programs: PostgresPrograms
@@ -15,7 +15,7 @@ actor Scripts: RoleCallbacks {
     private let logger: Logger
     private var settings: PostgresSettings
     private var running: Task<Void, Never>?
-    /// A reload ends no other callback, and no other callback ends it (HA-306, HA-406).
+    /// The `on_reload` callback. It neither terminates other callbacks nor is terminated by them (HA-306, HA-406).
     private var reloading: Task<Void, Never>?
 
     init(scope: String, _ settings: PostgresSettings, time: any TimeSource, logger: Logger) {
@@ -36,8 +36,8 @@ actor Scripts: RoleCallbacks {
     func reloaded(as role: MemberRole) { call("on_reload", role) }
     func roleChanged(to role: MemberRole) { call("on_role_change", role) }
 
-    /// Starts `<command> <action> <role> <scope>`, and doesn't wait for it. A callback that still runs is ended first, with
-    /// its children (HA-308).
+    /// Starts `<command> <action> <role> <scope>` without waiting for it. A callback that is still running is first
+    /// terminated with its children (HA-308).
     private func call(_ action: String, _ role: MemberRole) {
         guard let command = settings.callbacks[action], !command.isEmpty else { return }
         guard let words = CommandWords(command) else {
@@ -47,7 +47,7 @@ actor Scripts: RoleCallbacks {
         let previous = isReload ? reloading : running
         previous?.cancel()
         let task = Task { [programs, logger, scope] in
-            // Never two at once: the new one begins when the old one is gone.
+            // The new callback starts only after the previous one has exited.
             await previous?.value
             do throws(ProgramError) {
                 let arguments = words.arguments + [action, role.callbackName, scope]
@@ -60,7 +60,7 @@ actor Scripts: RoleCallbacks {
         if isReload { reloading = task } else { running = task }
     }
 
-    /// Waits until the callbacks that run now have ended.
+    /// Waits until the running callbacks have exited.
     func drain() async {
         await running?.value
         await reloading?.value
@@ -68,7 +68,7 @@ actor Scripts: RoleCallbacks {
 
     // MARK: hooks
 
-    /// Why the promotion must not go on: a script that fails says no (HA-309).
+    /// Runs the `pre_promote` script. Returns an error message if it fails, which cancels the promotion (HA-309).
     func runPrePromote() async -> String? {
         guard let command = settings.prePromote, !command.isEmpty else { return nil }
         guard let words = CommandWords(command) else { return "malformed: \(command)" }
@@ -79,8 +79,8 @@ actor Scripts: RoleCallbacks {
         } catch { return "pre_promote: \(error)" }
     }
 
-    /// Runs before every stop; how it ends does not matter (HA-310). A hook that hangs must not keep a primary running: it
-    /// gets half of the time left, a minute at most.
+    /// Runs the `before_stop` script and ignores its result (HA-310). A hung script must not keep a primary running, so
+    /// it gets half of the remaining time and at most one minute.
     func runBeforeStop(stopDeadline: Moment?) async {
         guard let command = settings.beforeStop, let words = CommandWords(command) else { return }
         let limit = time.now + .seconds(60)

@@ -1,5 +1,5 @@
-// Permanent logical slots on a standby: a slot's file is read from the primary and put in place while the standby is
-// stopped, as no PostgreSQL before 17 can copy one by itself (HA-271, HA-273).
+// Copies permanent logical slots to a replica, which PostgreSQL cannot do itself before version 17. The slot's state
+// file is read from the primary and installed while the replica is stopped (HA-271, HA-273).
 
 import Logging
 import PatroniClusterModel
@@ -15,7 +15,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
         var name: String
         var database: String
         var plugin: String
-        /// The content of its state file.
+        /// The contents of the slot's state file.
         var state: [UInt8]
     }
 
@@ -28,7 +28,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
          WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name = ANY($1::name[])
         """
 
-    /// Reads the slots that `leader` has under these names.
+    /// Reads the named slots from `leader`.
     static func read(
         _ names: [String], from leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource = SystemTime()
@@ -42,7 +42,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
             })
     }
 
-    /// What slots of `leader` hold back from vacuum of its catalog; a slot that is missing holds back nothing.
+    /// Returns the `catalog_xmin` of the named slots on `leader`. Missing slots are omitted.
     static func horizons(
         of names: [String], on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource = SystemTime()
@@ -58,7 +58,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
         return found
     }
 
-    /// The slots of `leader` that need no WAL before `oldest`, so that a copy can advance.
+    /// Returns the named slots on `leader` that need no WAL before `oldest`, so that a copy of them can be advanced.
     static func usable(
         _ names: [String], withWALFrom oldest: LSN, on leader: Endpoint, _ server: LocalServer, by deadline: Moment,
         time: any TimeSource
@@ -75,12 +75,12 @@ struct LogicalSlotCopy: Sendable, Hashable {
         _ time: any TimeSource
     ) async throws(SQLError) -> [SQLRow] {
         let source = server.connection(toLeader: ServerAddress(leader), as: server.rewindUser)
-        // Slot names are lower-case words, so they need no quotes.
+        // Slot names contain only lower-case letters, digits and underscores, so they need no quotes.
         let list = "{" + names.joined(separator: ",") + "}"
         return try await SQLConnection.ask(source, query, [list], by: deadline, time: time)
     }
 
-    /// Puts the slots into the data directory of a stopped server. Blocking.
+    /// Installs the slots in the data directory of a stopped server. This call blocks.
     func write(dataDirectory: FilePath) throws(FileError) {
         for slot in slots {
             let place = dataDirectory.appending("pg_replslot/\(slot.name)")
@@ -93,7 +93,7 @@ struct LogicalSlotCopy: Sendable, Hashable {
         }
     }
 
-    /// Removes the slots again. Blocking.
+    /// Removes the installed slots. This call blocks.
     func remove(dataDirectory: FilePath) {
         for slot in slots { try? FileTree.remove(dataDirectory.appending("pg_replslot/\(slot.name)")) }
     }

@@ -1,5 +1,5 @@
-// Failover slots that were made on this server while it was the primary. From 17 on PostgreSQL copies such slots to standbys, and
-// refuses to copy any as long as a standby has one of the same name that is no copy.
+// Drops failover slots that were created while this server was the primary. PostgreSQL 17 and later synchronize such
+// slots to replicas, but synchronize none while a replica has an unsynchronized slot of the same name.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -7,13 +7,13 @@ import PatroniPlatform
 import PatroniSupport
 
 extension SlotKeeper {
-    /// Drops those that the leader has, too: the copy takes their place within seconds. A slot that only this server has may be
-    /// all that is left of it, and keeps no other from being copied. Returns the names.
+    /// Drops the named slots that the leader also has, and returns their names. Synchronization replaces them within
+    /// seconds. A slot that only this server has is kept, because it might be the last copy and blocks nothing.
     static func dropLeftovers(
         _ names: [String], madeAgainFrom leader: Endpoint, _ server: LocalServer, _ connection: SQLConnection,
         by deadline: Moment, time: any TimeSource = SystemTime()
     ) async throws(SQLError) -> [String] {
-        // PostgreSQL asks for the leader's slots as this user and in this database.
+        // PostgreSQL's slot synchronization uses the same user and database.
         let source = server.connection(toLeader: ServerAddress(leader), as: server.settings.replication)
         let found = try await SQLConnection.ask(
             source,

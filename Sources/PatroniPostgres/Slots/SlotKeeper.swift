@@ -1,30 +1,31 @@
-// Brings the server's replication slots in line with the plan (HA-278 to HA-282).
+// Reconciles the server's replication slots with the desired slots (HA-278 to HA-282).
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// What came of one round.
+/// The result of one reconciliation pass.
 struct SlotRound: Sendable, Hashable {
     var performed: [SlotAction] = []
-    /// Sentences for the agent's log; the next round tries again.
+    /// Error messages for the agent's log. The next pass retries the failed actions.
     var failures: [String] = []
-    /// Why a wanted slot is missing or unusable, by slot name.
+    /// The reason why each desired slot is missing or unusable, keyed by slot name.
     var problems: [String: String] = [:]
-    /// Logical slots of a standby that need WAL which it does not have. Only a new copy repairs one.
+    /// A replica's logical slots that need WAL which it no longer has. They can be repaired only by copying them again.
     var stale: [String] = []
-    /// Where the WAL of a standby with logical slots begins.
+    /// The oldest LSN in `pg_wal` on a replica that has logical slots.
     var oldestWAL: LSN?
-    /// Positions of the slots that exist now, for the status key (HA-288).
+    /// The LSNs of the existing slots, for the DCS status key (HA-288).
     var positions: [String: LSN] = [:]
-    /// Logical slots that a standby has to copy from the primary.
+    /// The logical slots that a replica must copy from the primary.
     var missing: [String] = []
-    /// What the logical slots of a standby hold back from vacuum.
+    /// The `catalog_xmin` of each logical slot on a replica.
     var horizons: [String: TransactionID] = [:]
-    /// Failover slots that a standby has from its time as the primary: ``SlotKeeper/dropLeftovers(_:madeAgainFrom:_:_:by:time:)``.
+    /// The failover slots that a replica created while it was the primary. See
+    /// ``SlotReconciler/dropStaleFailoverSlots(_:resyncedFrom:_:_:by:time:)``.
     var leftovers: [String] = []
 
-    /// There is a slot that was not there before.
+    /// Whether the pass created a slot.
     var hasMade: Bool {
         performed.contains { action in
             switch action {
@@ -40,7 +41,7 @@ extension SlotRound {
         failures.append("\(SlotKeeper.failure(action)): \(error)")
         switch action {
         case .create, .createLogical: problems[action.slot] = "could not be created: \(error)"
-        // undefined_file: a WAL segment is missing.
+        // SQLSTATE 58P01 is undefined_file, which means that a WAL segment is missing.
         case .advanceLogical where error.sqlState == "58P01": stale.append(action.slot)
         case .advanceLogical: problems[action.slot] = "could not be advanced: \(error)"
         case .drop, .advance: break
@@ -49,8 +50,9 @@ extension SlotRound {
 }
 
 enum SlotKeeper {
-    /// What there is: one row at least, as it also says whether this is a standby. Without temporary and failover slots
-    /// (HA-283), which PostgreSQL 17 has and copies by itself, except for those that it can't copy any more.
+    /// Lists the slots. It returns at least one row, because it also reports whether the server is in recovery.
+    /// Temporary slots are omitted (HA-283). So are the failover slots that PostgreSQL 17 synchronizes itself, except
+    /// for unsynchronized ones on a replica.
     private static let look = PreparedStatement(
         "patroni_slots",
         """
@@ -78,14 +80,15 @@ enum SlotKeeper {
         return (slots, leftovers, rows.first?[0] == "f")
     }
 
-    /// Opens a connection to a database of this server.
+    /// Opens a connection to a database on this server.
     typealias Opening = @Sendable (_ database: String) async throws(SQLError) -> SQLConnection
 
-    /// Returns the slots that must not be dropped yet for being unknown. Receives those that are not ignored.
+    /// Receives the slots that are not ignored, and returns the names of unknown slots that must not be dropped yet.
     typealias Sparing = @Sendable (_ slots: [ExistingSlot]) async -> Set<String>
 
-    /// One round: look, plan, act. A failing action does not keep the others from being done. Logical slots belong to a
-    /// database each, so they need connections of their own; without `open` they stay as they are.
+    /// Runs one pass: reads the slots, plans the actions and performs them. A failed action does not prevent the
+    /// others. Each logical slot needs a connection to its own database, so logical slots are neither created nor
+    /// advanced if `open` is nil.
     static func keep(
         _ wanted: WantedSlots, ignored: IgnoredSlots, isPaused: Bool, mayCleanHorizons: Bool,
         _ connection: SQLConnection, by deadline: Moment, open: Opening? = nil, spare: Sparing? = nil
@@ -116,19 +119,21 @@ enum SlotKeeper {
                 }
             } catch {
                 round.record(error, of: action)
-                // The error might be that of a connection to another database, which affects no other slot.
+                // The error might come from a connection to another database, so the pass ends only if the main
+                // connection is closed.
                 if await !connection.isOpen { break }
             }
         }
         if !round.performed.isEmpty, let now = try? await existing(connection, by: deadline) {
-            // What was made or dropped just now counts at once.
+            // The result includes the slots that were just created or dropped.
             round.positions = [:]
             for slot in now.slots { round.positions[slot.name] = slot.confirmed ?? slot.restart }
         }
         return round
     }
 
-    /// The start of the oldest segment in `pg_wal`. `wal_status` does not reveal that a copied slot needs older WAL.
+    /// Returns the start of the oldest segment in `pg_wal`. `wal_status` does not reveal that a copied slot needs older
+    /// WAL.
     private static func oldestWAL(_ connection: SQLConnection, by deadline: Moment) async -> LSN? {
         let sql = """
             SELECT pg_catalog.min(pg_catalog.substr(name, 9) COLLATE "C"),
@@ -138,7 +143,7 @@ enum SlotKeeper {
         guard let row = try? await connection.query(sql, by: deadline).first,
             let number = row[0].flatMap({ UInt64($0, radix: 16) }), let size = row[1].flatMap({ UInt64($0) })
         else { return nil }
-        // The name holds the high half of the LSN and the number of the segment within it.
+        // The name contains the high 32 bits of the LSN and the segment number within that range.
         return LSN((number & ~0xFFFF_FFFF) &+ (number & 0xFFFF_FFFF) &* size)
     }
 
@@ -147,7 +152,7 @@ enum SlotKeeper {
     ) async throws(SQLError) -> Bool {
         switch action {
         case .create(let name):
-            // With WAL reserved from now on, or the slot would not help a member that comes later.
+            // The slot reserves WAL immediately, so that it is retained for a member that connects later.
             _ = try await connection.query(
                 """
                 SELECT pg_catalog.pg_create_physical_replication_slot($1, true) WHERE NOT EXISTS
@@ -167,7 +172,7 @@ enum SlotKeeper {
                 open, by: deadline)
             return true
         case .advanceLogical(let name, let database, let position):
-            // A fresh copy can be ahead of replay, and PostgreSQL rejects moving it back.
+            // A newly copied slot can be ahead of replay, and PostgreSQL refuses to move it backward.
             let sql = """
                 SELECT pg_catalog.pg_replication_slot_advance(slot_name, $2::pg_lsn) FROM pg_catalog.pg_replication_slots
                 WHERE slot_name = $1 AND confirmed_flush_lsn <= pg_catalog.pg_last_wal_replay_lsn()

@@ -24,7 +24,7 @@ final class SlotManager {
     private(set) var positions: [String: LSN] = [:]
     /// The logical slots that this replica has to copy from the primary.
     private(set) var missingSlots: [String] = []
-    /// Why a slot that this member should have is missing or unusable, by slot name.
+    /// The reason why each desired slot is missing or unusable, keyed by slot name.
     private(set) var problems: [String: String] = [:]
     /// The permanent logical slots of this member. A slot is copied only if it matches its definition here (HA-274).
     private var configuredLogicalSlots: [String: LogicalSlot] = [:]

@@ -1,26 +1,27 @@
-// The slots that a stopped server will find when it starts: PostgreSQL refuses to start with settings that don't suit them.
+// Reads the slots of a stopped server, because PostgreSQL refuses to start if its settings are too low for them.
 
 import PatroniPlatform
 import SystemPackage
 
-/// What `pg_replslot` asks of the next start.
+/// The slots in `pg_replslot` that the next start must support.
 struct SlotsOnDisk: Sendable, Hashable {
     var count = 0
-    /// Slots of a database, in alphabetical order.
+    /// The names of the logical slots, in alphabetical order.
     var logical: [String] = []
 
 }
 
 extension SlotsOnDisk {
 
-    /// Temporary ones go at the start. Blocking.
+    /// Reads the persistent slots. Temporary slots are ignored, because the server removes them at startup. This call
+    /// blocks.
     init(_ dataDirectory: FilePath) {
         let folder = dataDirectory.appending("pg_replslot")
         for name in (try? FileReading.names(in: folder)) ?? [] {
             guard let state = try? FileReading.part(of: folder.appending("\(name)/state"), from: 0, count: 88),
                 state.count == 88
             else { continue }
-            // Behind four numbers and a name of 64 bytes: the database, and whether it outlives its session.
+            // The database OID and the persistency follow four 32-bit fields and the 64-byte name.
             if state[84..<88].contains(where: { $0 != 0 }) { continue }
             count += 1
             if state[80..<84].contains(where: { $0 != 0 }) { logical.append(name) }
@@ -29,8 +30,8 @@ extension SlotsOnDisk {
 }
 
 extension ServerParameters {
-    /// Raises what the slots need, and says what a later start without them would lower again. An operator who takes
-    /// `wal_level` back gets it once the last logical slot is gone; until then the server runs.
+    /// Raises the parameters that the slots require, and reports the configured values as pending a restart. A lowered
+    /// `wal_level` takes effect after the last logical slot is dropped, so the server can always start.
     static func raised(
         _ parameters: Parameters, for slots: SlotsOnDisk, version: Int
     ) -> (parameters: Parameters, pendingRestart: PendingRestart) {
@@ -40,7 +41,7 @@ extension ServerParameters {
             result[name] = needed
             pending[name] = ParameterChange(oldValue: needed, newValue: wanted)
         }
-        // 19 decodes with `replica`, too.
+        // PostgreSQL 19 also supports logical decoding with `wal_level = replica`.
         if !slots.logical.isEmpty, version < 190_000, let level = parameters["wal_level"],
             level.lowercased() != "logical"
         {

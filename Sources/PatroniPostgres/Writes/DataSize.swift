@@ -1,16 +1,17 @@
-// How much data the server has: what a new copy of it costs.
+// Measures the total size of the server's databases, which determines the cost of a base backup.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// PostgreSQL looks at each file of each database for that, so it is asked seldom.
+/// Caches the size, because PostgreSQL has to stat every file of every database to compute it.
 actor DataSize {
     private static let lifetime: Duration = .seconds(600)
-    /// Clients wait this long for an answer that no earlier question has brought.
+    /// How long a client waits for a new measurement.
     private static let patience: Duration = .milliseconds(500)
-    /// A server with millions of files needs longer than a client waits; its answer is for the next question.
+    /// The timeout for a background measurement. A server with millions of files takes longer than a client waits, so
+    /// the result serves the next request.
     private static let limit: Duration = .seconds(60)
 
     private let time: any TimeSource

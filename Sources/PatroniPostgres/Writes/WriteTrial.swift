@@ -1,21 +1,21 @@
-// Does a write get through? Tried as a new client would: roles and states alone don't tell.
+// Tests whether a new client could write, because the server's role and state alone do not show that.
 
 import PatroniConfiguration
 import PatroniDiagnostics
 import PatroniPlatform
 import PatroniSupport
 
-/// One trial: a new session, its settings, and a message in the WAL that means nothing to anything that reads it, or instead of
-/// that a look at the commits of others.
+/// A single write test. It opens a new session and checks its settings. It then either writes an empty logical message
+/// to the WAL or observes the commits of other sessions.
 struct WriteTrial: Sendable {
     let settings: PostgresSettings
     var time: any TimeSource = SystemTime()
 
-    /// Longer than a healthy server needs for anything of this, shorter than the session's `statement_timeout`, which would
-    /// report a commit that no standby has confirmed as done.
+    /// The timeout for each step. It is longer than a healthy server needs, and shorter than the session's
+    /// `statement_timeout`, which would report an unconfirmed commit as successful.
     private static let patience: Duration = .milliseconds(1500)
 
-    /// Nil: the server is no primary.
+    /// Runs the test. Returns nil if the server is not a primary.
     func report(_ kind: WriteTrialKind = .writing, by deadline: Moment) async -> WriteReport? {
         let at = time.wallTime
         do throws(SQLError) {
@@ -47,8 +47,8 @@ struct WriteTrial: Sendable {
         }
     }
 
-    /// This session is a superuser's, and PostgreSQL reserves some connections for those; other clients find none when the rest
-    /// is taken.
+    /// Queries the settings that affect writes. This session can use a connection slot reserved for superusers, so the
+    /// query also checks whether any remain for other clients.
     private static let question = """
         SELECT pg_catalog.pg_is_in_recovery() AS in_recovery,
          pg_catalog.current_setting('default_transaction_read_only') = 'on' AS read_only,
@@ -73,7 +73,7 @@ struct WriteTrial: Sendable {
         } catch {
             guard case .timedOut = error else { return Self.outcome(of: error) }
         }
-        // Does the disk hold it up, or a standby? A commit that waits for none answers that.
+        // Retry with `synchronous_commit = local` to distinguish slow storage from a stalled standby.
         do throws(SQLError) {
             let second = try await open(by: deadline)
             _ = try await second.query("SET synchronous_commit = local", by: limit(deadline))
@@ -85,7 +85,7 @@ struct WriteTrial: Sendable {
         }
     }
 
-    /// A trial writes WAL only, for which PostgreSQL has files in stock.
+    /// Checks free space separately, because the test writes only WAL, for which PostgreSQL has preallocated files.
     private func isDiskFull(by deadline: Moment) async -> Bool {
         let directory = settings.dataDirectory
         let space = await offPool(by: limit(deadline)) { try? FileSystemSpace.at(directory) }
@@ -102,7 +102,7 @@ struct WriteTrial: Sendable {
         if first?.bool("is_alone") == true { return .unconfirmed }
         let waiting = Self.waiting(first)
         if waiting.isEmpty { return .written }
-        // A long transaction that has only now come to its commit is gone at the second look.
+        // A long transaction that has only just started to commit is gone by the second sample.
         await time.sleep(until: time.now + .milliseconds(500))
         let second = try await connection.query(Self.commits, by: limit(deadline)).first
         return waiting.isDisjoint(with: Self.waiting(second)) ? .written : .unconfirmed
@@ -112,8 +112,8 @@ struct WriteTrial: Sendable {
         Set((row?["waiting"] ?? "").split(separator: ","))
     }
 
-    /// Commits that no connected standby could confirm, and transactions that wait for a confirmation. Their beginning tells
-    /// them apart: a procedure commits many times within one statement.
+    /// Queries whether any connected standby can confirm commits, and which transactions are waiting for confirmation.
+    /// Transactions are identified by their start time, because a procedure can commit many times in one statement.
     private static let commits = """
         SELECT pg_catalog.current_setting('synchronous_standby_names') <> ''
           AND pg_catalog.current_setting('synchronous_commit') NOT IN ('off', 'local')

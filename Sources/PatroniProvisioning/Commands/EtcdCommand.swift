@@ -114,7 +114,7 @@ struct EtcdRestoreCommand: MachineCommand {
         do throws(MachineFailure) {
             if let kept = try await restore.replaceData() { host.say("The previous data is kept in \(kept).") }
         } catch {
-            // The unit's start check lets etcd start only if its previous data is still in place.
+            // The unit's start check allows etcd to start only if its previous data is still in place.
             try? await host.services.switchOn(Services.etcd)
             throw error
         }
@@ -134,7 +134,8 @@ struct EtcdStartCheckCommand: MachineCommand {
         if try RestoreJournal.read(layout).isReplacingData {
             throw MachineFailure("a snapshot restore was interrupted\nHINT: Run \"patroni etcd restore\" again.")
         }
-        // Without its data, a member bootstraps a second cluster, or joins a restored one under an ID that the restore reuses.
+        // Without its data, a member would bootstrap a second cluster, or join a restored one under an ID that the
+        // restore reuses.
         if EtcdUpgradePath.recorded(layout) != nil, EtcdSettings(layout: layout).usesDefaultDirectories,
             OwnedFile.isEmpty(layout.etcdData.appending("member/wal"))
         {
@@ -142,7 +143,7 @@ struct EtcdStartCheckCommand: MachineCommand {
                 "cannot start etcd: its data in \"\(layout.etcdData)\" has been lost\nHINT: If etcd has quorum, remove "
                     + "this node and join it again. Otherwise run \"patroni etcd restore\" on every node.")
         }
-        // etcd itself decides whether its data allows a downgrade.
+        // Downgrades are not checked here, because etcd itself determines whether its data allows one.
         guard let installed, let path = EtcdUpgradePath.recorded(layout), !path.isDowngrade(to: installed),
             let obstacle = path.obstacle(to: installed)
         else { return }

@@ -1,4 +1,4 @@
-// `patroni init CLUSTER`: from a bare machine to a primary that takes writes.
+// `patroni init CLUSTER`: sets up a new node as the primary of a new cluster.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -121,7 +121,7 @@ struct InitCommand: MachineCommand {
             """
     }
 
-    /// The section of a store that is there; nil: the cluster gets its own etcd.
+    /// Returns the configuration section for an external DCS, or nil if the cluster runs its own etcd.
     func store(variables: [String: String]) throws(MachineFailure) -> JSONObject? {
         let given = [("etcd3", etcd), ("consul", consul), ("zookeeper", zookeeper)].compactMap { name, text in
             text.map { (name, $0) }
@@ -138,7 +138,7 @@ struct InitCommand: MachineCommand {
             section.apply(
                 patch: name == "zookeeper" ? ["use_ssl": true] : [name == "consul" ? "scheme" : "protocol": "https"])
         }
-        // etcd's login counts only beside a variable that names its servers.
+        // The etcd credential variables are read only if a variable also specifies the etcd hosts.
         let all = variables.merging(["PATRONI_ETCD3_HOSTS": first]) { $1 }
         let loader = ConfigurationLoader(path: nil, environment: all)
         let extras = try MachineFailure.catching { try loader.load(allowsNothing: true).values }
@@ -200,7 +200,7 @@ struct InitCommand: MachineCommand {
         return (machine, changes)
     }
 
-    /// A store that is there has to answer the agent, and know no cluster of this name.
+    /// Checks that the external DCS is reachable and has no cluster with this name.
     private func check(_ store: JSONObject, _ host: Host) async throws(MachineFailure) {
         for (path, _) in MemberSettings.storeFiles(in: store) {
             let file = store.value(at: path[...])?.string ?? ""

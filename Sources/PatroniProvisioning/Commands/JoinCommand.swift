@@ -1,4 +1,4 @@
-// `patroni join ADDRESS --token TOKEN`: from a bare machine to a standby that streams, or to a witness.
+// `patroni join ADDRESS --token TOKEN`: sets up a new node as a streaming replica or a witness.
 
 import ArgumentParser
 import PatroniClusterModel

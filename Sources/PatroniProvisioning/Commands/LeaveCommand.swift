@@ -1,4 +1,4 @@
-// `patroni leave` and `patroni remove`: a machine goes, by its own will or because it has died.
+// `patroni leave` and `patroni remove`: take this node, or a permanently failed one, out of the cluster.
 
 import ArgumentParser
 import PatroniClusterModel
@@ -26,7 +26,8 @@ struct LeaveCommand: MachineCommand {
                 return host.say("This machine belongs to no cluster that patroni init has made: nothing to do.")
             }
             var departure = Departure(host: host, machine: machine)
-            // A replacement might have this node's name and address by now, so a removed node must not contact the cluster.
+            // A replacement might already use this node's name and address, so a removed node must not contact the
+            // cluster.
             let isRemoved = await NodeMembership(host: host, machine: machine).isRemoved()
             if !force, !isRemoved { try await departure.check() }
             host.say(

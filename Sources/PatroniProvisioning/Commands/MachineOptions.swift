@@ -55,7 +55,7 @@ struct MachineOptions: ParsableArguments {
         dataDir.map { FilePath("/").appending($0) } ?? Distribution().postgresHome.appending(scope)
     }
 
-    /// A repeated command goes on with the first one's plan, so it must not ask for something else.
+    /// Throws if the options differ from those of the first run, because a repeated command resumes that run's plan.
     func check(against machine: MachineRecord, isSameCommand: Bool) throws(MachineFailure) {
         if machine.stage == .leaving {
             throw MachineFailure("this machine is leaving \(machine.scope): finish that with patroni leave")

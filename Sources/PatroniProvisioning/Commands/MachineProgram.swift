@@ -1,4 +1,5 @@
-// The commands of `patroni` that set machines up, and how they are told from a configuration file of the same name.
+// Dispatches the `patroni` subcommands that set up nodes, and distinguishes them from configuration files of the same
+// name.
 
 import ArgumentParser
 import Glibc
@@ -30,8 +31,8 @@ package struct MachineProgram: Sendable {
         }
     }
 
-    /// Nil: the arguments are the agent's. They are when its options follow the word, and when the word stands alone and names
-    /// a configuration in `folder`.
+    /// Returns nil if the arguments are for the agent. That is the case if agent options follow the first argument, or
+    /// if it is the only argument and names a configuration file in the given directory.
     package init?(_ arguments: [String], in folder: FilePath = ".") {
         guard let word = arguments.first.flatMap(Word.init) else { return nil }
         let rest = Array(arguments.dropFirst())
@@ -43,7 +44,8 @@ package struct MachineProgram: Sendable {
         (self.word, self.arguments) = (word, rest)
     }
 
-    /// A file of the command's name need not be a configuration: `patroni token > token` creates such a file.
+    /// Returns whether the file is a configuration. It might not be, because `patroni token > token` also creates a
+    /// file with a command's name.
     private static func isConfiguration(_ path: FilePath) -> Bool {
         guard let tree = try? ConfigurationLoader(path: path.string, environment: [:]).load().values else {
             return false
@@ -51,9 +53,9 @@ package struct MachineProgram: Sendable {
         return Schema.local.contains { setting in setting.keys.first.flatMap { tree[$0] } != nil }
     }
 
-    /// Runs the command, and ends the process: with 0, with 1 after a failure, with 2 for wrong arguments.
+    /// Runs the command and exits with status 0 on success, 1 on failure and 2 for invalid arguments.
     package func start() -> Never {
-        // etcd's programs refuse a variable that contradicts an option.
+        // The etcd tools reject an environment variable that conflicts with an option.
         for name in EnvironmentVariables.current.keys where name.hasPrefix("ETCD") { unsetenv(name) }
         umask(0o022)
         signal(SIGPIPE, SIG_IGN)
@@ -81,7 +83,7 @@ package struct MachineProgram: Sendable {
             Output.write(type.fullMessage(for: error) + "\n", to: isHelp ? STDOUT_FILENO : STDERR_FILENO)
             return isHelp ? 0 : 2
         }
-        // Programs that run as postgres may not enter the operator's folder.
+        // Subprocesses that run as postgres might not have access to the operator's working directory.
         _ = chdir("/")
         do throws(MachineFailure) { try await command.carryOut() } catch {
             Output.complain("patroni \(word.rawValue): \(error)")

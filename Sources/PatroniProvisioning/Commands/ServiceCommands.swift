@@ -1,4 +1,4 @@
-// `patroni care` and `patroni door`: what the units of the same names run.
+// `patroni care` and `patroni door`: the entry points of the maintenance service and the join service.
 
 import ArgumentParser
 import PatroniPlatform
@@ -12,7 +12,7 @@ struct CareCommand: MachineCommand {
         try Host.requireRoot()
         let host = Host()
         let machine = try MachineRecord.require(host.layout)
-        // The service exits when the node turns out to be removed.
+        // The service exits if it detects that the node has been removed.
         await withTaskGroup { group in
             group.addTask {
                 var care = MaintenanceDaemon(host, machine)

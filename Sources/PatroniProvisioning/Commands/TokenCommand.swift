@@ -1,4 +1,4 @@
-// `patroni token`: opens this machine's door for further machines, or shuts it.
+// `patroni token`: creates a join token and starts the join service, or revokes all tokens.
 
 import ArgumentParser
 import PatroniPlatform
@@ -50,7 +50,7 @@ struct TokenCommand: MachineCommand {
         }
     }
 
-    /// Returns when the door listens.
+    /// Creates or reuses a token, and returns when the join service is listening.
     static func open(_ host: Host, life: Duration? = nil, reusing known: TokenFile.Entry? = nil)
         async throws(MachineFailure) -> TokenFile.Entry
     {
@@ -61,7 +61,7 @@ struct TokenCommand: MachineCommand {
             entry = try await TokenFile(host: host).add(life: life ?? .seconds(86400))
         }
         try await host.services.enable(Services.door)
-        // A door that is about to shut would miss the new token.
+        // The service is restarted, because an instance that is about to exit would miss the new token.
         try await host.services.restart(Services.door)
         return entry
     }

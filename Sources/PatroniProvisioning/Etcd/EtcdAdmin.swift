@@ -1,4 +1,4 @@
-// Asks the cluster's own etcd about its members, and changes them, through etcd's JSON gateway.
+// Queries and changes the membership of the cluster's own etcd through its JSON gateway.
 
 import PatroniConfiguration
 import PatroniDCS
@@ -6,11 +6,12 @@ import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 
-/// Every change can be repeated: it looks first whether it has happened.
+/// An etcd administration client. Every change is idempotent, because it first checks whether it has already been
+/// applied.
 struct EtcdAdmin: Sendable {
     private let host: Host
     private let http: HTTPTransport
-    /// Client URLs at which the list of members is asked for.
+    /// The client URLs that are queried for the member list.
     private let seeds: [String]
 
     init(_ host: Host, seeds: [String]) throws(MachineFailure) {
@@ -22,7 +23,7 @@ struct EtcdAdmin: Sendable {
         self.seeds = seeds
     }
 
-    /// Asks this machine's member first, then the others that it knows of.
+    /// Creates a client that queries this node's member first, and then the other known members.
     init(_ host: Host, _ machine: MachineRecord) throws(MachineFailure) {
         let own = host.layout.clientURL(machine.address)
         let known = StoreFile(layout: host.layout).urls + (machine.plan?.etcdURLs ?? [])
@@ -45,7 +46,7 @@ struct EtcdAdmin: Sendable {
         return json
     }
 
-    /// `excluded`: the URL of a member that is not expected to be running.
+    /// Returns all members and their status. `excluded` is the URL of a member that is not expected to be running.
     func survey(excluding excluded: String? = nil) async throws(MachineFailure) -> EtcdSurvey {
         var failures: [String] = []
         var doubtful: EtcdSurvey?
@@ -53,7 +54,7 @@ struct EtcdAdmin: Sendable {
             do throws(MachineFailure) {
                 let rows = try await call(seed, "cluster/member/list", within: .seconds(3))["members"]?.array ?? []
                 let survey = EtcdSurvey(members: await withStatus(rows.map(EtcdSurvey.Member.init)))
-                // A member that is cut off may have an old list.
+                // A member that is isolated by a network partition might have a stale list.
                 if survey.hasMajority { return survey }
                 doubtful = doubtful ?? survey
             } catch { failures.append("\(error)") }
@@ -66,7 +67,7 @@ struct EtcdAdmin: Sendable {
         return doubtful
     }
 
-    /// The responses to `cluster/member/list` of those servers that have just confirmed their state with a quorum.
+    /// Returns the `cluster/member/list` responses of the servers that have just confirmed their state with a quorum.
     func currentMemberLists() async -> [JSON] {
         await withTaskGroup(of: JSON?.self) { group in
             for seed in seeds {
@@ -80,7 +81,7 @@ struct EtcdAdmin: Sendable {
         }
     }
 
-    /// Whether the etcd process at `url` has had a leader at any time since it started.
+    /// Returns whether the etcd process at `url` has had a leader at any time since it started.
     func hasSeenLeader(_ url: String) async -> Bool {
         let metrics = try? await http.send(HTTPRequest(.get, url + "/metrics"), by: host.time.now + .seconds(5))
         let line = metrics?.text.split(separator: "\n").first { $0.hasPrefix("etcd_server_leader_changes_seen_total ") }
@@ -104,7 +105,7 @@ struct EtcdAdmin: Sendable {
         }
     }
 
-    /// The client URL of a voter that is well.
+    /// Returns the client URL of a healthy voter.
     func voter(in survey: EtcdSurvey, besides id: String? = nil) throws(MachineFailure) -> String {
         guard let url = survey.voters.first(where: { $0.isWell && $0.id != id })?.clientURL else {
             throw MachineFailure("etcd has no leader: journalctl -u patroni-etcd on its machines tells why")
@@ -112,14 +113,15 @@ struct EtcdAdmin: Sendable {
         return url
     }
 
-    // MARK: changes of the members
+    // MARK: Membership changes
 
-    /// A learner does not count towards the majority, so a machine that fails to start costs the cluster nothing. Returns the
-    /// members with the new one.
+    /// Adds a node as a learner and returns the new membership. A learner does not count toward quorum, so a node that
+    /// fails to start does not affect the cluster.
     func addLearner(_ name: String, at address: String, hasData: Bool) async throws(MachineFailure) -> EtcdSurvey {
         var (hasSnapshot, isChecked) = (false, false)
         let own = host.layout.clientURL(address)
-        // etcd wants its voters connected for five seconds, and takes one learner at a time.
+        // Retries are needed because etcd requires its voters to have been connected for five seconds, and accepts only
+        // one learner at a time.
         return try await eventually(within: .seconds(90)) { () throws(MachineFailure) in
             let before: EtcdSurvey
             do throws(MachineFailure) {
@@ -150,7 +152,7 @@ struct EtcdAdmin: Sendable {
         }
     }
 
-    /// etcd refuses until the learner has caught up. Returns the members once the new voter is well.
+    /// Promotes a learner, retrying until it has caught up. Returns the membership once the new voter is healthy.
     func promote(_ address: String) async throws(MachineFailure) -> EtcdSurvey {
         try await eventually(within: .seconds(120)) { () throws(MachineFailure) in
             let now = try await survey()
@@ -170,7 +172,7 @@ struct EtcdAdmin: Sendable {
         }
     }
 
-    /// Returns the members that remain.
+    /// Removes a member and returns the remaining membership.
     @discardableResult
     func remove(_ address: String) async throws(MachineFailure) -> EtcdSurvey {
         var hasSnapshot = false
@@ -188,7 +190,7 @@ struct EtcdAdmin: Sendable {
         }
     }
 
-    /// Transfers etcd's leadership away from a member that is about to stop, which spares the others an election.
+    /// Transfers etcd's leadership away from a member that is about to stop, which avoids an election.
     func handOver(from member: EtcdSurvey.Member, in survey: EtcdSurvey) async throws(MachineFailure) {
         guard member.leads, let url = member.clientURL,
             let next = survey.voters.first(where: { $0.isWell && $0.id != member.id })
@@ -196,14 +198,14 @@ struct EtcdAdmin: Sendable {
         try await call(url, "maintenance/transfer-leadership", ["targetID": .string(next.id)])
     }
 
-    // MARK: the machines' own keys
+    // MARK: Node keys
 
-    /// Outside of every cluster's path, so agents never see them.
+    /// A prefix outside every cluster's path, so that agents never see these keys.
     private static let folder = "/patroni-machines/"
 
     private static func key(_ name: String) -> JSON { .string(Base64.encode(folder + name)) }
 
-    /// Machines that have left or were removed: `top` does not ask the operator to look after them.
+    /// Returns the nodes that have left or were removed, so that `patronictl top` does not report them as missing.
     func departed(_ url: String) async throws(MachineFailure) -> [String] {
         let range: JSONObject = [
             "key": Self.key("departed/"), "range_end": Self.key("departed0"), "serializable": true,
@@ -218,8 +220,8 @@ struct EtcdAdmin: Sendable {
         try await call(url, hasDeparted ? "kv/put" : "kv/deleterange", ["key": Self.key("departed/\(name)")])
     }
 
-    /// Runs `chore` under a lock in etcd; false when another machine holds the lock. After a failure the lock stays taken
-    /// until its lease ends.
+    /// Runs the closure while holding a lock in etcd. Returns false if another node holds the lock. After a failure,
+    /// the lock is held until its lease expires.
     func inTurn(_ name: String, _ url: String, _ chore: () async throws(MachineFailure) -> Void)
         async throws(MachineFailure) -> Bool
     {

@@ -1,13 +1,13 @@
-// What this machine's member of etcd needs now, and what the operator should know: decided from a survey alone.
+// Derives this node's etcd maintenance task and the operator warnings from the cluster status, without side effects.
 
 import PatroniClusterModel
 import PatroniSupport
 
 enum EtcdChore: Sendable, Equatable {
-    /// etcd has hit its quota and refuses writes.
+    /// etcd has reached its quota and rejects writes.
     case freeSpace
     case defragment
-    /// A newer program is installed than the one that runs.
+    /// The installed etcd binary has been replaced since the running process started.
     case restart
 }
 
@@ -15,12 +15,13 @@ struct EtcdCondition: Sendable {
     var survey: EtcdSurvey
     var address: String
     var quota = EtcdSettings.defaultQuota
-    /// The version of the installed program, when that is another file than the one that runs.
+    /// The version of the installed binary, if it is a different file from the running one.
     var installed: String?
-    /// Free bytes on the disk of each member, by name. The other nodes' values are the last that they published.
+    /// The free disk space of each member in bytes, keyed by name. The values for other nodes are the last that they
+    /// published.
     var availableSpace: [String: Int64] = [:]
 
-    /// Room for two more of etcd's preallocated WAL files.
+    /// Enough space for two more of etcd's preallocated WAL files.
     static let spaceReserve: Int64 = 128 << 20
 
     var own: EtcdSurvey.Member? { survey.member(at: address) }
@@ -28,13 +29,13 @@ struct EtcdCondition: Sendable {
     var chore: EtcdChore? {
         guard let own, own.status != nil, survey.hasMajority else { return nil }
         if survey.hasAlarm("NOSPACE") { return .freeSpace }
-        // Both take this member away for a moment, which only a whole cluster can afford.
+        // A restart or defragmentation makes this member briefly unavailable, so all members must be healthy.
         guard survey.isWhole else { return nil }
         if installed != nil, upgradeObstacle == nil { return .restart }
         return isFragmented && spaceObstacle(for: own) == nil ? .defragment : nil
     }
 
-    /// Nil if this node's member is not responding.
+    /// The versions that determine the allowed upgrades, or nil if this node's member is not responding.
     var upgradePath: EtcdUpgradePath? {
         guard let version = own?.status?.version else { return nil }
         let oldest = survey.members.compactMap { $0.status?.version }.min { EtcdUpgradePath.isOlder($0, than: $1) }
@@ -49,7 +50,8 @@ struct EtcdCondition: Sendable {
             + "\(reason) Do not restart that node until then."
     }
 
-    /// Why `member` cannot be defragmented. Defragmentation writes a second copy of the data, and etcd exits if its disk fills up.
+    /// Returns the reason why `member` cannot be defragmented. Defragmentation writes a second copy of the data, and
+    /// etcd exits if its disk fills up.
     func spaceObstacle(for member: EtcdSurvey.Member) -> String? {
         guard let available = availableSpace[member.name] else {
             return "The free disk space of etcd on \(member.label) is unknown. Check patroni-care on that node."
@@ -76,7 +78,7 @@ struct EtcdCondition: Sendable {
             + "\(leader), \(size) of \(ByteCount(quota).short)."
     }
 
-    /// Each says what is wrong and what to do.
+    /// Messages that each describe a problem and how to fix it.
     var troubles: [String] {
         var found: [String] = []
         for member in survey.members {

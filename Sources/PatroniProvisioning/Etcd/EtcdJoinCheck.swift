@@ -6,7 +6,8 @@ import PatroniSupport
 struct EtcdJoinCheck: Sendable {
     let host: Host
 
-    /// Only voters that `survey` shows as healthy are probed, so a port that is unreachable from this node is blocked.
+    /// Checks the etcd version and the network ports. Only healthy voters are probed, so an unreachable port must be
+    /// blocked by a firewall.
     func run(_ survey: EtcdSurvey, address: String) async throws(MachineFailure) {
         let installed = try await host.tools.run(["etcd", "--version"]).split(separator: "\n").first?
             .split(separator: " ").last
@@ -33,7 +34,8 @@ struct EtcdJoinCheck: Sendable {
                 + "all nodes, in both directions, and repeat this command.", isFinal: true)
     }
 
-    /// A local port accepts or refuses a connection immediately, unless a firewall discards the packets.
+    /// Returns whether a firewall drops packets to a local port, which would otherwise accept or refuse a connection
+    /// immediately.
     private func dropsPackets(_ port: Int, at address: String) async -> Bool {
         for _ in 0..<2 {
             let start = host.time.now
@@ -42,8 +44,8 @@ struct EtcdJoinCheck: Sendable {
         return true
     }
 
-    /// The cluster runs at the minor version of its oldest member. A new member can have that version, or one that the cluster could be
-    /// upgraded to.
+    /// Returns the reason why the installed version cannot join. The cluster runs at the minor version of its oldest
+    /// member. A new member must have that version or one that the cluster could be upgraded to.
     static func versionObstacle(installed: String, _ survey: EtcdSurvey) -> String? {
         let versions = survey.voters.compactMap(\.status?.version)
         guard let oldest = versions.min(by: EtcdUpgradePath.isOlder),

@@ -1,30 +1,30 @@
-// The file that tells this machine's member of etcd who it is.
+// The configuration file of this node's etcd member.
 
 import PatroniPlatform
 import PatroniSupport
 
-/// Variables as etcd documents them; patroni-etcd.service passes them on. systemd interprets quotes, backslashes and
-/// line breaks in such a file, so only values that need no escaping are written.
+/// The environment variables that patroni-etcd.service passes to etcd. systemd interprets quotes, backslashes and line
+/// breaks in the file, so only values that need no escaping are written.
 struct EtcdSettings: Sendable {
     static let defaultQuota: Int64 = 2 << 30
 
     let layout: Layout
 
-    /// In bytes, as the file has it now.
+    /// The backend quota in bytes that the file currently specifies.
     var quota: Int64 {
         let lines = ((try? FileReading.text(layout.etcdSettings)) ?? "").split(separator: "\n")
         let value = lines.last { $0.hasPrefix("ETCD_QUOTA_BACKEND_BYTES=") }.flatMap { Int64($0.filter(\.isNumber)) }
         return value.flatMap { $0 > 0 ? $0 : nil } ?? Self.defaultQuota
     }
 
-    /// False if the operator has moved etcd's data or its WAL.
+    /// Whether etcd's data and WAL are in their default location.
     var usesDefaultDirectories: Bool {
         let lines = ((try? FileReading.text(layout.etcdSettings)) ?? "").split(separator: "\n").map(String.init)
         let directories = lines.filter { $0.contains("ETCD_DATA_DIR") || $0.contains("ETCD_WAL_DIR") }
         return directories == ["ETCD_DATA_DIR=\(layout.etcdData)"]
     }
 
-    /// Accepts only `https://HOST:PORT`. Every client of etcd can change the members' URLs, so they are untrusted input.
+    /// Accepts only `https://HOST:PORT`. Every etcd client can change the members' URLs, so they are untrusted input.
     static func check(url: String) throws(MachineFailure) {
         let pattern = #/https://(?:[A-Za-z0-9][A-Za-z0-9._\-]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}/#
         guard url.wholeMatch(of: pattern.matchingSemantics(.unicodeScalar)) == nil else { return }
@@ -32,7 +32,7 @@ struct EtcdSettings: Sendable {
             "invalid etcd member URL \(JSON.string(url).text()): expected https://HOST:PORT", isFinal: true)
     }
 
-    /// `others`: the members that are there; none for a new cluster.
+    /// Writes the file. `others` are the existing members, of which a new cluster has none.
     func write(for machine: MachineRecord, joining others: [EtcdSurvey.Member]) throws(MachineFailure) {
         let (client, peer) = (layout.clientURL(machine.address), layout.peerURL(machine.address))
         for name in [machine.name, machine.scope] { try MachineRecord.check(name, as: "the name") }

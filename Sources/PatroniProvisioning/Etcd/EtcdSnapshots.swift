@@ -1,4 +1,4 @@
-// Copies of etcd's contents from before each change of its members and each upgrade.
+// Saves etcd snapshots before each membership change and each upgrade.
 
 import PatroniPlatform
 import PatroniSupport
@@ -13,7 +13,7 @@ struct EtcdSnapshots: Sendable {
         _ = try await take(from: url, label: "before-\(change)")
     }
 
-    /// Returns the file's path. Only snapshots whose label starts with `before-` are rotated.
+    /// Takes a snapshot and returns its path. Only snapshots whose label starts with `before-` are rotated.
     func take(from url: String, label: String) async throws(MachineFailure) -> FilePath {
         let layout = host.layout
         try EtcdSettings.check(url: url)
@@ -25,7 +25,8 @@ struct EtcdSnapshots: Sendable {
         }
     }
 
-    /// For a member that is stopped. Such a copy has no checksum: restoring it takes `--skip-hash-check`.
+    /// Copies the database file of the stopped local member. The copy has no checksum, so restoring it requires
+    /// `--skip-hash-check`.
     func copyOwn(before change: String) async throws(MachineFailure) {
         _ = try await keep("before-\(change)") { file throws(MachineFailure) in
             try await host.tools.run(["cp", host.layout.etcdData.appending("member/snap/db").string, file.string])
@@ -47,7 +48,7 @@ struct EtcdSnapshots: Sendable {
             }
         }
         let names = try MachineFailure.catching { try FileReading.names(in: folder) }
-        // If the clock is behind, the new snapshot sorts first.
+        // The new snapshot is never removed, even if it sorts first because the clock is behind.
         for name in names.filter({ $0.contains("Z-before-") }).sorted().dropLast(Self.kept) where name != new {
             try OwnedFile.remove(folder.appending(name))
         }

@@ -1,21 +1,21 @@
-// etcd's members and how each of them is, at one moment; and what that allows.
+// The membership and health of the etcd cluster at one point in time, and the membership changes that they allow.
 
 import PatroniClusterModel
 import PatroniSupport
 
 struct EtcdSurvey: Sendable, Equatable {
     struct Member: Sendable, Equatable {
-        /// In decimal digits, as the JSON gateway has it.
+        /// The member ID in decimal, as the JSON gateway returns it.
         var id: String
-        /// Empty until the member has started once.
+        /// The member's name, which is empty until it has started once.
         var name: String
         var peerURL: String
         var clientURL: String?
         var isLearner: Bool
-        /// Nil: it does not answer.
+        /// The member's status, or nil if it is not responding.
         var status: Status?
 
-        /// From a row of `cluster/member/list`.
+        /// Parses an entry of `cluster/member/list`.
         init(_ row: JSON) {
             id = row["ID"]?.string ?? ""
             name = row["name"]?.string ?? ""
@@ -34,17 +34,17 @@ struct EtcdSurvey: Sendable, Equatable {
         }
 
         var address: String { EtcdSurvey.host(of: peerURL) ?? "" }
-        /// What the operator calls it. It appears in commands that messages suggest, so it is always a plain word.
+        /// The name to show to the operator. It appears in suggested commands, so it never contains special characters.
         var label: String {
             if MachineRecord.isValid(name: name) { return name }
             return (try? EtcdSettings.check(url: peerURL)) == nil ? "invalid-member" : address
         }
-        /// It answers and knows a leader, so it counts towards a majority.
+        /// Whether the member responds and has a leader, so that it counts toward quorum.
         var isWell: Bool { status?.leader != nil }
         var leads: Bool { status?.leader == id }
     }
 
-    /// The answer to `maintenance/status`, in which numbers are texts and zeros are missing.
+    /// The response to `maintenance/status`, in which numbers are strings and zero values are omitted.
     struct Status: Sendable, Equatable {
         let json: JSON
 
@@ -61,7 +61,7 @@ struct EtcdSurvey: Sendable, Equatable {
     var members: [Member]
 
     var voters: [Member] { members.filter { !$0.isLearner } }
-    /// The labels of the voters that are not well.
+    /// The labels of the unhealthy voters.
     private var silent: [String] { voters.filter { !$0.isWell }.map(\.label) }
     var hasMajority: Bool { voters.count(where: \.isWell) > voters.count / 2 }
     var isWhole: Bool { members.allSatisfy { $0.isWell && !$0.isLearner } }
@@ -74,7 +74,8 @@ struct EtcdSurvey: Sendable, Equatable {
         Endpoint.split(String(url.trimmingPrefix("https://")), defaultPort: 0)?.host
     }
 
-    /// Why another member already has this name or address. `hasData`: the node has been that member before.
+    /// Returns an error message if another member has this name or address. `hasData` is true if the node has that
+    /// member's data from an earlier run.
     func conflict(withName name: String, at address: String, hasData: Bool) -> String? {
         if let twin = members.first(where: { $0.name == name && $0.address != address }) {
             return
@@ -87,7 +88,7 @@ struct EtcdSurvey: Sendable, Equatable {
             + "HINT: If this node replaces it, run \"patroni remove \(known.label)\" on a remaining node first."
     }
 
-    /// Why a node with this name and address cannot be added.
+    /// Returns the reason why a node with this name and address cannot be added.
     func obstacle(toAdding name: String, at address: String, hasData: Bool) -> String? {
         if let conflict = conflict(withName: name, at: address, hasData: hasData) { return conflict }
         if silent.isEmpty || member(at: address) != nil { return nil }
@@ -96,7 +97,7 @@ struct EtcdSurvey: Sendable, Equatable {
             + "\"patroni remove \(silent.joined(separator: " "))\" on a remaining node."
     }
 
-    /// Why the rest could not go on without this member.
+    /// Returns the reason why the remaining members could not continue without this one.
     func obstacle(toRemoving member: Member) -> String? {
         let rest = voters.filter { $0.id != member.id }
         if rest.isEmpty {
@@ -118,7 +119,7 @@ struct EtcdSurvey: Sendable, Equatable {
             + "that machine is gone for good"
     }
 
-    /// A warning for two voters, which tolerate the failure of neither.
+    /// Returns a warning if there are two voters, because such a cluster tolerates no failures.
     static func advice(voters: Int) -> String? {
         voters == 2
             ? "etcd has 2 voters and needs both: no failover is possible until a third machine has joined. "

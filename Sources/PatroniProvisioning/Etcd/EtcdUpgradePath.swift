@@ -1,4 +1,4 @@
-// Which etcd version can be started on the data of the version that last ran.
+// Determines which etcd versions can start on the data of the version that last ran.
 
 import PatroniPlatform
 import PatroniSupport
@@ -10,7 +10,7 @@ struct EtcdUpgradePath: Sendable, Equatable {
     /// The lowest version among all members.
     var oldest: String
 
-    /// Major, minor and patch number; empty if `version` cannot be parsed.
+    /// Returns the major, minor and patch numbers, or an empty array if `version` cannot be parsed.
     private static func numbers(_ version: String) -> [Int] {
         let numbers = version.split(separator: ".").prefix(3).compactMap { Int($0.prefix(while: \.isNumber)) }
         return numbers.count == 3 ? numbers : []
@@ -24,7 +24,7 @@ struct EtcdUpgradePath: Sendable, Equatable {
         Self.numbers(new).prefix(2).lexicographicallyPrecedes(Self.numbers(own).prefix(2))
     }
 
-    /// Why `new` cannot be started, followed by advice; nil if it can.
+    /// Returns the reason why `new` cannot be started, followed by advice, or nil if it can.
     func obstacle(to new: String) -> String? {
         let (target, lowest) = (Self.numbers(new), Self.numbers(oldest))
         if !target.isEmpty, target.prefix(2) == Self.numbers(own).prefix(2) { return nil }
@@ -33,8 +33,8 @@ struct EtcdUpgradePath: Sendable, Equatable {
         else {
             return "etcd can be upgraded only to the next minor version. Install the same or the next minor version."
         }
-        // 3.6 reads the membership from the v3 backend. There, earlier versions can leave a promoted member marked as a learner
-        // (etcd issue 19557), or keep a removed one. 3.5.26 repairs both.
+        // etcd 3.6 reads the membership from the v3 backend, in which earlier versions can leave a promoted member
+        // marked as a learner (etcd issue 19557) or keep a removed one. Version 3.5.26 repairs both.
         guard target.starts(with: [3, 6]), Self.isOlder(oldest, than: "3.5.26") else { return nil }
         return
             "etcd 3.6 requires that all members have run 3.5.26 or later, but one runs \(oldest). Install 3.5.26 or a "
@@ -57,7 +57,8 @@ extension EtcdUpgradePath {
         return EtcdUpgradePath(own: own, oldest: oldest)
     }
 
-    /// Unless `isComplete`, a member that is not responding might still run the oldest version that was recorded before.
+    /// Records the versions. Unless `isComplete` is true, the previously recorded oldest version is kept, because an
+    /// unresponsive member might still run it.
     func record(_ layout: Layout, isComplete: Bool) throws(MachineFailure) {
         var new = self
         let previous = Self.recorded(layout)

@@ -1,4 +1,4 @@
-// Carries out the chores of this machine's member of etcd.
+// Performs the maintenance tasks of this node's etcd member.
 
 import PatroniClusterModel
 import PatroniSupport
@@ -7,10 +7,12 @@ struct EtcdUpkeep: Sendable {
     let admin: EtcdAdmin
     let host: Host
 
-    /// Returns what was done; nil when it is another machine's turn, or the cluster is no longer whole.
+    /// Performs a task and returns a description of it. Returns nil if another node holds the maintenance lock or a
+    /// member has become unhealthy.
     func carryOut(_ chore: EtcdChore, _ condition: EtcdCondition) async throws(MachineFailure) -> String? {
         guard let own = condition.own, let url = own.clientURL else { return nil }
-        // A full etcd grants no lease, so there are no turns; it takes no writes that could be disturbed, either.
+        // A full etcd grants no leases, so the lock cannot be taken. It also accepts no writes that the task could
+        // disturb.
         if chore == .freeSpace { return try await freeSpace(condition, url) }
         var done: String?
         _ = try await admin.inTurn(own.name, url) { () throws(MachineFailure) in
@@ -33,10 +35,10 @@ struct EtcdUpkeep: Sendable {
         return done
     }
 
-    /// Defragments all members, not only this machine's: one that stays full raises the alarm again, and its own machine may
-    /// never see the alarm in between.
+    /// Compacts etcd and defragments all members. A member that stayed full would raise the alarm again, possibly
+    /// before its own node has detected it.
     private func freeSpace(_ condition: EtcdCondition, _ url: String) async throws(MachineFailure) -> String {
-        // This fails when another machine has compacted up to the same revision.
+        // The error is ignored, because the call fails if another node has already compacted to this revision.
         let compaction: JSONObject = ["revision": JSON(condition.own?.status?.revision), "physical": true]
         _ = try? await admin.call(url, "kv/compaction", compaction, within: .seconds(120))
         var obstacles: [String] = []
@@ -49,7 +51,7 @@ struct EtcdUpkeep: Sendable {
                 obstacles.append(obstacle)
                 continue
             }
-            // A member compacts by itself, so it may need a moment more than the one that was asked.
+            // Each member compacts independently, so it can finish later than the one that received the request.
             try await eventually(within: .seconds(10)) { () throws(MachineFailure) in
                 if try await size(at: url) < condition.quota / 2 { return }
                 try await admin.call(url, "maintenance/defragment", within: .seconds(120))

@@ -3,7 +3,7 @@
 import PatroniHTTP
 import PatroniSupport
 
-/// Each node has at most one key of each kind. Every client of etcd can write these keys, so their values are untrusted.
+/// Each node has at most one key of each kind. Every etcd client can write these keys, so their values are untrusted.
 struct MaintenanceKeys: Sendable {
     enum Kind: String, Sendable { case status, request, certificate }
 
@@ -11,14 +11,14 @@ struct MaintenanceKeys: Sendable {
     /// The client URL of a voter.
     let url: String
 
-    /// Outside of every cluster's path, so agents never see them.
+    /// Returns a prefix outside every cluster's path, so that agents never see these keys.
     private static func directory(_ kind: Kind) -> String { "/patroni-machines/maintenance/\(kind.rawValue)" }
 
     private static func key(_ kind: Kind, _ node: String) -> JSON {
         .string(Base64.encode("\(directory(kind))/\(node)"))
     }
 
-    /// The values by node name.
+    /// Returns the values, keyed by node name.
     func read(_ kind: Kind) async throws(MachineFailure) -> [String: String] {
         let prefix = Self.directory(kind)
         let range: JSONObject = [
@@ -42,6 +42,6 @@ struct MaintenanceKeys: Sendable {
 }
 
 extension JSON? {
-    /// A key or a value in a response of etcd's gateway.
+    /// The decoded bytes of a key or value in a response from etcd's gateway.
     var base64Bytes: [UInt8] { self?.string.flatMap(Base64.decode) ?? [] }
 }

@@ -29,7 +29,7 @@ struct NodeMembership: Sendable {
         return true
     }
 
-    /// True only with proof. If no other node is reachable, this node remains a member.
+    /// Returns true only if the removal is proven. If no other node is reachable, this node remains a member.
     func isRemoved() async -> Bool {
         guard machine.runsEtcd else { return false }
         let membership = current
@@ -38,14 +38,15 @@ struct NodeMembership: Sendable {
         return await admin.currentMemberLists().contains(where: membership.isAbsent)
     }
 
-    /// A join that has not completed its etcd step adds the node when it is resumed.
+    /// Throws if this node has been removed. A join that has not completed its etcd step is exempt, because resuming it
+    /// adds the node.
     func requireMember() async throws(MachineFailure) {
         if let step = machine.plan?.next, step == .certificates || step == .etcd { return }
         guard await isRemoved() else { return }
         throw MachineFailure("\(EtcdMembership.removalMessage)\nHINT: \(EtcdMembership.removalHint)")
     }
 
-    /// Returns when this node has been removed and its services are stopped.
+    /// Monitors the membership, and returns after this node has been removed and its services are stopped.
     func watch() async {
         let log = Logger(label: "patroni.care")
         var admin: EtcdAdmin?
@@ -61,7 +62,7 @@ struct NodeMembership: Sendable {
         }
     }
 
-    /// Stops and disables the services of a removed node, and returns true. No data is deleted.
+    /// If this node has been removed, stops and disables its services and returns true. No data is deleted.
     private func enforce(_ admin: EtcdAdmin) async throws(MachineFailure) -> Bool {
         if try await record(admin) { return false }
         guard await isRemoved(), let lock = MachineLock(host.layout.lock) else { return false }
@@ -76,7 +77,8 @@ struct NodeMembership: Sendable {
         return true
     }
 
-    /// Without a stored identity, as on a node that an earlier release has set up, only the peer URL is compared.
+    /// The stored membership. If there is none, as on a node set up by an earlier release, only the peer URL is
+    /// compared.
     private var current: EtcdMembership {
         EtcdMembership.read(path) ?? EtcdMembership(clusterID: "", memberID: "", peerURL: peerURL)
     }

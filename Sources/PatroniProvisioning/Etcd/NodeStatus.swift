@@ -1,20 +1,20 @@
-// What a node publishes about itself in etcd: its free disk space and the expiry of its certificates.
+// The status that a node publishes in etcd: its free disk space and the expiry of its certificates.
 
 import PatroniPlatform
 import PatroniSupport
 
 struct NodeStatus: Sendable, Equatable {
-    /// Bytes available to etcd.
+    /// The number of bytes available to etcd.
     var availableSpace: Int64
     var certificateExpiry: WallTime
-    /// Set by a witness, so that a restore does not expect an agent at that address.
+    /// The address of a witness, so that a restore does not expect an agent there.
     var witnessAddress: String?
 
     /// Publishes this status if it has changed materially, and returns the status of each member that has one.
     func exchange(as name: String, among survey: EtcdSurvey, _ keys: MaintenanceKeys) async -> [String: NodeStatus] {
         var all = ((try? await keys.read(.status)) ?? [:]).compactMapValues(NodeStatus.init(text:))
         if all[name].map(isClose(to:)) != true, (try? await keys.put(.status, name, text)) == nil {
-            // A full etcd rejects writes but accepts deletions. No value is safer than one that is too high.
+            // A full etcd rejects writes but accepts deletions. A missing value is safer than one that is too high.
             if let old = all[name], old.availableSpace > availableSpace { try? await keys.delete(.status, name) }
         }
         all[name] = self

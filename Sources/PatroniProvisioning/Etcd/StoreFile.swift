@@ -1,10 +1,10 @@
-// The list of etcd's voters for the agent and patronictl, which follows machines that come and go.
+// The list of etcd voters for the agent and patronictl, which is updated as nodes join and leave.
 
 import PatroniConfiguration
 import PatroniPlatform
 import PatroniSupport
 
-/// A file of its own, so that the member's file belongs to the operator alone.
+/// The list is a separate file, so that only the operator ever edits `patroni.yml`.
 struct StoreFile: Sendable {
     let layout: Layout
 
@@ -13,7 +13,7 @@ struct StoreFile: Sendable {
         return (tree?["etcd3"]?["hosts"]).words.map { "https://" + $0 }
     }
 
-    /// True when the list has changed.
+    /// Writes the current voters to the file. Returns whether the list changed.
     @discardableResult
     func follow(_ survey: EtcdSurvey) throws(MachineFailure) -> Bool {
         let new = survey.clientURLs.sorted()

@@ -8,11 +8,11 @@ enum Distribution: Sendable {
 
     enum Package: Sendable {
         case openssl, etcd
-        /// Nil selects the distribution's default version.
+        /// A PostgreSQL version, or the distribution's default version if nil.
         case postgres(version: Int?)
     }
 
-    /// The family of the system whose files are below `root`.
+    /// Detects the distribution family of the system below `root`.
     init(root: FilePath = "/") {
         let hasDNF = FileReading.exists(root.appending("usr/bin/dnf"))
         self = hasDNF && !FileReading.exists(root.appending("usr/bin/apt-get")) ? .redHat : .debian
@@ -21,7 +21,7 @@ enum Distribution: Sendable {
     /// The home directory of the `postgres` user, and the parent of data directories.
     var postgresHome: FilePath { self == .debian ? "/var/lib/postgresql" : "/var/lib/pgsql" }
 
-    /// The advice that ends a message about missing programs.
+    /// Returns the installation hint for a message about missing binaries.
     func hint(toInstall package: Package) -> String {
         let command =
             switch (self, package) {

@@ -1,4 +1,4 @@
-// This machine as the steps of a command see it: its files, its programs and services, and its operator.
+// The environment in which a command runs: the node's files, tools and services, and the operator's terminal.
 
 import Glibc
 import PatroniPlatform
@@ -13,7 +13,7 @@ struct Host: Sendable {
     var services: Services { Services(tools: tools) }
     var asPostgres: Tools { tools.running(as: layout.postgres) }
 
-    /// Runs a command that changes the machine, as the only one.
+    /// Runs a command that modifies the node. It requires root and holds the node's lock.
     static func changing(_ body: (Host) async throws(MachineFailure) -> Void) async throws(MachineFailure) {
         try requireRoot()
         let (lock, tools) = try await MachineLock.take(Layout())
@@ -25,7 +25,7 @@ struct Host: Sendable {
         guard Machine.isSuperuser else { throw MachineFailure("this manages services and keys: run it as root") }
     }
 
-    /// Ends the command unless the operator agrees.
+    /// Prompts for confirmation, and throws unless the operator agrees.
     func confirm(unless isAgreed: Bool) async throws(MachineFailure) {
         if isAgreed { return }
         Output.write("Go on? [y/N] ", to: STDOUT_FILENO)
@@ -36,7 +36,7 @@ struct Host: Sendable {
         }
     }
 
-    /// Runs `body` with an empty folder that only root reads.
+    /// Runs `body` with an empty temporary directory that only root can read.
     func withScratch<Value>(_ body: (FilePath) async throws(MachineFailure) -> Value) async throws(MachineFailure)
         -> Value
     {

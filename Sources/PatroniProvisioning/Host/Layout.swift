@@ -1,17 +1,17 @@
-// Where a machine that `init` or `join` has set up keeps its files, and on which ports it listens.
+// The file paths and ports of a node that was set up by `init` or `join`.
 
 import PatroniClusterModel
 import SystemPackage
 
-/// The units in deploy/systemd name the same paths.
+/// These paths must match the units in deploy/systemd.
 struct Layout: Sendable {
-    /// Empty on a real machine.
+    /// A prefix for all paths, which is empty in production.
     var root: FilePath = "/"
     var ports = Ports()
-    /// The accounts of the two servers.
+    /// The system users that run PostgreSQL and etcd.
     var postgres = "postgres"
     var etcd = "etcd"
-    /// Replaces the shared scratch directory in a process that does not hold the node's lock.
+    /// A directory that replaces the shared scratch directory in a process that does not hold the node's lock.
     var privateScratch: FilePath?
 
     struct Ports: Sendable {
@@ -21,24 +21,24 @@ struct Layout: Sendable {
         var etcdPeers = 2380
     }
 
-    // Readable for the agent.
+    // The agent can read the following files.
     var configuration: FilePath { root.appending("etc/patroni") }
     var memberFile: FilePath { configuration.appending("patroni.yml") }
-    /// Its name sorts behind the member's file, so its list of etcd's servers counts.
+    /// Its name sorts after `patroni.yml`, so its list of etcd servers takes precedence.
     var storeFile: FilePath { configuration.appending("store.yml") }
     var certificates: FilePath { configuration.appending("tls") }
     var authority: FilePath { certificates.appending("ca.crt") }
-    /// Certificate and key share a file, so that one rename replaces both.
+    /// The certificate and the key share a file, so that one rename replaces both.
     var memberIdentity: FilePath { certificates.appending("member.pem") }
 
-    // Readable for etcd, which must not see the passwords above.
+    // etcd can read the following files, but not the passwords in the agent's.
     var etcdConfiguration: FilePath { root.appending("etc/patroni-etcd") }
     var etcdSettings: FilePath { etcdConfiguration.appending("etcd.conf") }
     var etcdAuthority: FilePath { etcdConfiguration.appending("ca.crt") }
     var etcdIdentity: FilePath { etcdConfiguration.appending("etcd.pem") }
     /// systemd deletes this directory whenever etcd stops.
     var etcdRuntime: FilePath { root.appending("run/patroni-etcd") }
-    /// Settings for a single start of etcd.
+    /// Settings that apply to a single start of etcd.
     var etcdOnce: FilePath { etcdRuntime.appending("once.conf") }
 
     var state: FilePath { root.appending("var/lib/patroni") }

@@ -1,14 +1,14 @@
-// One change of a machine at a time, whether a command or the service patroni-care makes it.
+// Serializes the changes that commands and the patroni-care service make to a node.
 
 import Glibc
 import PatroniPlatform
 import SystemPackage
 
-/// Held until it is released or the process ends.
+/// An exclusive file lock that is held until it is released or the process exits.
 final class MachineLock: Sendable {
     private let descriptor: Int32
 
-    /// Nil: another process holds it.
+    /// Acquires the lock. Returns nil if another process holds it or the file cannot be opened.
     init?(_ path: FilePath) {
         let descriptor = open(path.string, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { return nil }
@@ -23,7 +23,8 @@ final class MachineLock: Sendable {
 
     func release() { flock(descriptor, LOCK_UN) }
 
-    /// Programs outlive a command that is killed. Each shares a second lock, so the next command begins after their end.
+    /// Acquires the node's lock, and waits for the subprocesses of a killed command. They outlive the command, so each
+    /// holds a second, shared lock.
     static func take(_ layout: Layout) async throws(MachineFailure) -> (lock: MachineLock, tools: Tools) {
         let lock = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
             guard let lock = MachineLock(layout.lock) else {

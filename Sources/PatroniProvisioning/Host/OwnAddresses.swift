@@ -1,4 +1,4 @@
-// The address at which the other machines reach this one.
+// Chooses the address at which other nodes reach this one.
 
 import Glibc
 import PatroniHTTP
@@ -7,7 +7,7 @@ import PatroniSupport
 import SystemPackage
 
 struct OwnAddresses: Sendable {
-    /// Without loopback and link-local addresses.
+    /// The host's addresses, excluding loopback and link-local addresses.
     var all: [(interface: String, address: String)]
     /// The interface of the default route.
     var outward: String?
@@ -19,7 +19,8 @@ struct OwnAddresses: Sendable {
         return OwnAddresses(all: interfaces(), outward: outward.map(String.init))
     }
 
-    /// `given`: by the operator. `seen`: where the machine that invites this one saw its request come from.
+    /// Chooses the node's address. `given` is the operator's choice. `seen` is the source address that the join service
+    /// observed.
     func choose(given: String?, seen: String? = nil) throws(MachineFailure) -> String {
         let addresses = all.map(\.address)
         let choice = addresses.isEmpty ? "it has none but the loopback" : "it has \(addresses.listed("and"))"

@@ -1,18 +1,19 @@
-// Files and folders with an owner, which appear whole or not at all.
+// Atomically creates files and directories with a given owner and permissions.
 
 import Glibc
 import PatroniPlatform
 import SystemPackage
 
 enum OwnedFile {
-    /// Who may read a file besides its owner, which is this process's user.
+    /// The users who may read a file. The owner, which is this process's user, always may.
     enum Readers: Sendable {
         case owner
         case group(of: String)
         case all
     }
 
-    /// The temporary name is always the same, so a repeated command takes away what a killed one has left.
+    /// Writes a file atomically. The temporary name is fixed, so a repeated command removes the file that a killed one
+    /// left behind.
     static func write(_ path: FilePath, _ text: String, for readers: Readers) throws(MachineFailure) {
         let (mode, group) = try permissions(for: readers)
         try MachineFailure.catching {
@@ -30,7 +31,7 @@ enum OwnedFile {
         guard fchmod(descriptor, mode) == 0 else { throw failure("set the mode of", path) }
     }
 
-    /// A folder that `user` owns.
+    /// Creates a directory that `user` owns.
     static func folder(_ path: FilePath, of user: String, mode: mode_t) throws(MachineFailure) {
         try MachineFailure.catching { try FileTree.create(path, mode: 0o755) }
         let account = try account(user)
@@ -47,7 +48,7 @@ enum OwnedFile {
         for path in paths { try MachineFailure.catching { try FileTree.remove(path) } }
     }
 
-    /// A path that is missing is empty; one that can't be listed is not.
+    /// Returns whether a directory is empty or missing. A directory that cannot be listed counts as non-empty.
     static func isEmpty(_ folder: FilePath) -> Bool {
         !FileReading.exists(folder) || (try? FileReading.names(in: folder))?.isEmpty == true
     }

@@ -1,4 +1,4 @@
-// The machine's services, as systemd runs them.
+// Controls the node's systemd services.
 
 import PatroniPlatform
 import SystemPackage
@@ -11,7 +11,7 @@ struct Services: Sendable {
 
     let tools: Tools
 
-    /// The package brings the units; `init` and `join` only switch them on.
+    /// Throws unless systemd is running and the package has installed the units. `init` and `join` only enable them.
     func requireUnits() async throws(MachineFailure) {
         guard FileReading.exists("/run/systemd/system") else {
             throw MachineFailure("systemd does not run this machine: set the member up by hand (install.md)")
@@ -21,7 +21,7 @@ struct Services: Sendable {
         }
     }
 
-    /// Starts it now and at every boot. It returns at once: the caller waits for what the service is to achieve.
+    /// Enables and starts a unit without waiting for it. The caller waits for the result that it needs.
     func switchOn(_ unit: String) async throws(MachineFailure) {
         try await enable(unit)
         try await tools.run(["systemctl", "start", "--no-block", unit])
@@ -29,9 +29,10 @@ struct Services: Sendable {
 
     func enable(_ unit: String) async throws(MachineFailure) {
         try await tools.run(["systemctl", "enable", unit])
-        // systemd does not flush its links, and a voter that stays away after a power cut can cost the majority.
+        // systemd does not sync its symbolic links, and a voter that does not start after a power failure can cost etcd
+        // its quorum.
         try await tools.run(["sync", "/etc/systemd/system", "/etc/systemd/system/multi-user.target.wants"])
-        // A unit that has failed too often refuses to start.
+        // systemd refuses to start a unit that has failed too often.
         _ = try await tools.succeeds(["systemctl", "reset-failed", unit])
     }
 
@@ -44,7 +45,7 @@ struct Services: Sendable {
         try await tools.run(["systemctl", "stop", unit], within: .seconds(900))
     }
 
-    /// Returns when the service says that it is ready.
+    /// Restarts a unit and waits until it reports that it is ready.
     func restart(_ unit: String) async throws(MachineFailure) {
         guard try await tools.succeeds(["systemctl", "restart", unit]) else {
             throw MachineFailure("\(unit) does not start: journalctl -u \(unit) tells why")

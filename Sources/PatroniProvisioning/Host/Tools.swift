@@ -1,21 +1,21 @@
-// Runs the programs that do a step's work: openssl, etcdctl, systemctl, initdb.
+// Runs external tools such as openssl, etcdctl, systemctl and initdb.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
 struct Tools: Sendable {
-    /// Words before every command.
+    /// Arguments that precede every command.
     var prefix: [String] = []
 
-    /// The same as another user.
+    /// Returns a runner that executes commands as `user`.
     func running(as user: String) -> Tools {
         let home = SystemUser.named(user)?.home ?? "/"
         return Tools(
             prefix: prefix + ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=\(home)"])
     }
 
-    /// Returns the output; every ending but success is a failure.
+    /// Runs a command and returns its output. Throws unless it succeeds.
     @discardableResult
     func run(_ words: [String], input: String? = nil, within limit: Duration = .seconds(120))
         async throws(MachineFailure) -> String
@@ -27,12 +27,12 @@ struct Tools: Sendable {
         return result.output
     }
 
-    /// For programs whose exit status answers a question.
+    /// Runs a command and returns whether its exit status is zero.
     func succeeds(_ words: [String]) async throws(MachineFailure) -> Bool {
         try await result(words, input: nil, within: .seconds(60)).isSuccess
     }
 
-    /// `bytes` random bytes, in hexadecimal digits.
+    /// Returns `bytes` random bytes in hexadecimal.
     func secret(bytes: Int = 16) async throws(MachineFailure) -> String {
         String(try await run(["openssl", "rand", "-hex", "\(bytes)"]).filter(\.isHexDigit))
     }

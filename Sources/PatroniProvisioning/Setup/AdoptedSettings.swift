@@ -7,8 +7,8 @@ import SystemPackage
 
 /// Each setting must appear unchanged in the new configuration, or be one that the agent is known to replace.
 struct AdoptedSettings: Sendable {
-    /// Entries that the server could not load. A file entry that the command line overrides is reported as an error too, and so is
-    /// a valid `hostssl` rule while TLS is off.
+    /// Queries the explicit settings and the entries that the server could not load. It excludes two harmless errors: a
+    /// file entry that the command line overrides, and a valid `hostssl` rule while TLS is off.
     static let query = """
         SELECT pg_catalog.json_build_object(
           'values', (SELECT pg_catalog.json_object_agg(name, value) FROM (\(ExplicitSettings.query)) AS settings),
@@ -22,7 +22,7 @@ struct AdoptedSettings: Sendable {
           'pg_hba', pg_catalog.current_setting('hba_file'), 'pg_ident', pg_catalog.current_setting('ident_file'));
         """
 
-    /// They locate the server and its files, or have no effect on a primary.
+    /// Settings that are not carried over, because they locate the server and its files or have no effect on a primary.
     private static let managed: Set = [
         "cluster_name", "config_file", "data_directory", "external_pid_file", "hba_file", "hot_standby", "ident_file",
         "listen_addresses", "port", "primary_conninfo", "primary_slot_name", "promote_trigger_file",
@@ -59,7 +59,8 @@ struct AdoptedSettings: Sendable {
             if name.lowercased() == "synchronous_standby_names" {
                 changes += try replaceSynchronousStandbys(value, isManaged: dynamic?["synchronous_mode"] == true)
             } else if ControlledParameter.isControlled(name) {
-                // PostgreSQL's default of zero is raised too, but the operator has not chosen it.
+                // PostgreSQL's default of zero is also raised, but that is not reported because the operator did not
+                // choose it.
                 if name == "wal_keep_size", value == "0" { continue }
                 changes.append("raise \(name) (now \(value)) to the value that replication requires")
             } else if !name.hasPrefix("ssl") || old["ssl"] == "on" {
@@ -83,7 +84,8 @@ struct AdoptedSettings: Sendable {
         return ["replace synchronous_standby_names (now \(value)): commits are asynchronous until a second node joins"]
     }
 
-    /// The agent writes the rules into the data directory, where a relative path would refer to another file.
+    /// Rejects relative file references in authentication rules. The agent writes the rules to the data directory,
+    /// where they would refer to different files.
     private func verifyReferences(in settings: JSONObject) throws(MachineFailure) {
         let data = FilePath(settings["postgresql"]?["data_dir"]?.string ?? "")
         for key in ["pg_hba", "pg_ident"] {

@@ -1,4 +1,4 @@
-// `init --adopt`: the configuration for a server that runs already, from what that server says.
+// `init --adopt`: derives a member configuration from a server that is already running.
 
 import PatroniConfiguration
 import PatroniPlatform
@@ -6,13 +6,14 @@ import PatroniSupport
 import SystemPackage
 
 struct Adoption: Sendable {
-    /// Roles of the agent's own, so that no password which is in use changes.
+    /// The agent gets its own roles, so that no existing password changes.
     static let superuser = "patroni"
     static let replicator = "patroni_replicator"
 
-    /// As `patroni --generate-config` writes it.
+    /// The output of `patroni --generate-config`.
     let draft: JSON
-    /// The server's replication slots. The agent drops slots that it is not told of, and with them their readers' place.
+    /// The server's replication slots. The agent would drop slots that are not in its configuration, and their
+    /// consumers would lose their position.
     let slots: [String]
     let settings: AdoptedSettings
 
@@ -40,7 +41,8 @@ struct Adoption: Sendable {
         slots = try await sql.run("SELECT slot_name || ' ' FROM pg_catalog.pg_replication_slots WHERE NOT temporary;")
             .split(separator: " ").map(String.init)
         draft = try MachineFailure.catching { try YAML.parse(text) }
-        // The output of a program is limited in size, and this section comes last.
+        // Captured output is limited in size. This section comes last, so its absence means that the output was
+        // truncated.
         guard draft["tags"] != nil else {
             throw MachineFailure("cannot adopt the server: its configuration is too large")
         }
@@ -48,8 +50,8 @@ struct Adoption: Sendable {
         settings = AdoptedSettings(facts: try MachineFailure.catching { try JSON.parse(explicit) })
     }
 
-    /// The files in the data directory that the new configuration supersedes, with their contents. If they stayed, they would
-    /// override it or reach replicas with paths of this node.
+    /// The files in the data directory that the new configuration supersedes, with their contents. If they were kept,
+    /// they would override it or be copied to replicas with this node's paths.
     var supersededFiles: [String: String] {
         var files: [String: String] = [:]
         for name in ["postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "patroni.dynamic.json"] {
@@ -58,7 +60,8 @@ struct Adoption: Sendable {
         return files
     }
 
-    /// The agent starts the server as a standby and promotes it, which resets unlogged relations. Each has an init fork.
+    /// Returns whether any relation has an init fork, which means that it is unlogged. The agent starts the server as a
+    /// replica and promotes it, which resets unlogged relations.
     func hasUnloggedRelations(_ tools: Tools) async throws(MachineFailure) -> Bool {
         let directories = ["base", "pg_tblspc"].map { dataDirectory.appending($0).string }
         let search = ["-ignore_readdir_race", "-name", "*_init", "-print", "-quit"]
@@ -68,21 +71,21 @@ struct Adoption: Sendable {
     var dataDirectory: FilePath { FilePath(draft["postgresql"]?["data_dir"]?.string ?? "") }
     var programs: FilePath { FilePath(draft["postgresql"]?["bin_dir"]?.string ?? "") }
 
-    /// Puts the server's parameters and rules in the place of a new cluster's.
+    /// Replaces the parameters and authentication rules of a new cluster with those of the adopted server.
     func apply(to tree: inout JSONObject) {
         var shared = draft["bootstrap"]?["dcs"]?["postgresql"]?["parameters"]?.object ?? [:]
         var local = draft["postgresql"]?["parameters"]?.object ?? [:]
-        // A server that encrypts keeps the certificate that its clients know.
+        // A server that already uses TLS keeps the certificate that its clients trust.
         let keepsCertificate = shared["ssl"] == "on" || shared["ssl"] == true
         if keepsCertificate { local.apply(patch: ["ssl_cert_file": "server.crt", "ssl_key_file": "server.key"]) }
-        // Custom parameters belong to the application, whatever they are called.
+        // Custom parameters belong to the application and stay in the dynamic configuration, regardless of their names.
         for (name, value) in shared.pairs where MemberSettings.isOfOneMachine(name) && !name.contains(".") {
             shared[name] = .none
             // Only Debian's service creates and uses these paths.
             if ["external_pid_file", "stats_temp_directory"].contains(name) { continue }
             if keepsCertificate || !name.hasPrefix("ssl") { local[name] = value }
         }
-        // Without it pg_rewind can't bring a former primary back.
+        // pg_rewind needs `wal_log_hints` to rewind a former primary.
         shared["wal_log_hints"] = "on"
         let rules = [
             "host all \(Self.superuser) all scram-sha-256", "hostssl replication \(Self.replicator) all scram-sha-256",

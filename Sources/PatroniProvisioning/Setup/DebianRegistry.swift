@@ -9,14 +9,15 @@ struct DebianRegistry: Sendable {
 
     private var etc: FilePath { host.layout.root.appending("etc") }
 
-    /// Afterwards Debian's tools can neither start, upgrade nor drop `dataDirectory`. Returns the clusters that were registered.
+    /// Unregisters `dataDirectory`, so that Debian's tools cannot start, upgrade or drop it. Returns the clusters that
+    /// were registered.
     @discardableResult
     func unregister(_ dataDirectory: FilePath) async throws(MachineFailure) -> [DebianCluster] {
         let clusters = await clusters(owning: dataDirectory)
         if clusters.isEmpty { return [] }
-        // Installing the package again would create a cluster "main" on the existing data directory.
+        // Reinstalling the package would otherwise create a cluster "main" on the existing data directory.
         try write("postgresql-common/createcluster.d/patroni.conf", "create_main_cluster = false\n", comment: "#")
-        // apt keeps the server packages only of versions that have a registered cluster.
+        // apt automatically removes the server packages of versions that have no registered cluster.
         try write(
             "apt/apt.conf.d/02autoremove-patroni", "APT::NeverAutoRemove { \"^postgresql-[0-9]+\"; };\n", comment: "//")
         for cluster in clusters {
@@ -35,7 +36,7 @@ struct DebianRegistry: Sendable {
 
     static let suffix = ".adopted"
 
-    /// Renames a configuration file that is no longer used. No earlier file is overwritten.
+    /// Renames a configuration file that is no longer used, without overwriting an earlier one.
     static func setAside(_ file: FilePath, _ tools: Tools) async throws(MachineFailure) {
         try await tools.run(["mv", "--backup=numbered", "-T", "--", file.string, file.string + suffix])
         try MachineFailure.catching { try DurableFile.syncDirectory(file.parent) }

@@ -1,4 +1,4 @@
-// `patroni leave`: takes this machine out of its cluster and out of etcd. PostgreSQL's data stay.
+// `patroni leave`: takes this node out of its cluster and out of etcd. The PostgreSQL data is kept.
 
 import PatroniClusterModel
 import PatroniDiagnostics
@@ -11,14 +11,15 @@ struct Departure {
     var machine: MachineRecord
     private var layout: Layout { host.layout }
 
-    /// False for a witness, and for a machine early in its setup.
+    /// Whether the node has an agent configuration. A witness has none, and neither does a node early in its setup.
     private var hasAgent: Bool { FileReading.exists(layout.memberFile) }
-    /// A join that has not got to its certificates can't have changed etcd, and an unfinished init is alone in its etcd.
+    /// Whether other etcd members might list this node. A join that has no certificates yet cannot have changed etcd,
+    /// and an unfinished init is the only member of its etcd.
     private var mayBeInEtcd: Bool {
         machine.runsEtcd && machine.plan?.next != .certificates && !(machine.role == .founder && !hasAgent)
     }
 
-    /// Throws, before anything is changed, where the rest could not go on.
+    /// Throws if the remaining nodes could not continue without this one. Nothing is changed.
     func check() async throws(MachineFailure) {
         guard machine.stage != .leaving else { return }
         if mayBeInEtcd {
@@ -35,7 +36,8 @@ struct Departure {
                 + "leaves all the same, and keeps PostgreSQL's data")
     }
 
-    /// `alone`: no switchover, and the machine is not removed from etcd's members.
+    /// Leaves the cluster. If `alone` is true, there is no switchover and the node is not removed from etcd's
+    /// membership.
     mutating func run(alone: Bool) async throws(MachineFailure) {
         if !alone { try await handOver() }
         try await host.services.switchOff(Services.care)

@@ -1,17 +1,18 @@
-// The data directory that a new cluster begins with, and the agent's roles in it.
+// Creates the first data directory of a new cluster, and the agent's roles in it.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The agent then finds a whole database, and takes it over as it does any other.
+/// Prepares a complete data directory, which the agent then takes over like any existing one.
 struct FirstDatabase: Sendable {
     let host: Host
     let plan: SetupPlan
 
     private var data: FilePath { FilePath(plan.postgres("data_dir")) }
 
-    /// It is made beside its place and renamed, so no interruption leaves half a database there.
+    /// Runs initdb in a sibling directory and renames it, so that an interruption cannot leave a partial data
+    /// directory.
     func create() async throws(MachineFailure) {
         guard OwnedFile.isEmpty(data) else { return }
         let (new, programs, postgres) = (
@@ -37,15 +38,15 @@ struct FirstDatabase: Sendable {
         try MachineFailure.catching { try DurableFile.syncDirectory(data.parent) }
     }
 
-    /// For an adopted server, while it still runs under its old service.
+    /// Adds the agent's roles to an adopted server while it is still running under its old service.
     func addRoles() async throws(MachineFailure) {
         _ = try await eventually(within: .seconds(30)) { () throws(MachineFailure) in
             try await LocalSQL(host: host, port: plan.port).run(roles)
         }
     }
 
-    /// The member's configuration contains everything that these files set. A file that was modified since the plan was made
-    /// remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
+    /// Moves aside the files that the member's configuration supersedes. A file that was modified since the plan was
+    /// made remains in effect. The agent requires the files that Debian keeps elsewhere, so they are created empty.
     func addMissingFiles() async throws(MachineFailure) {
         for (name, planned) in plan.supersededFiles where !planned.isEmpty {
             let file = data.appending(name)
@@ -60,7 +61,8 @@ struct FirstDatabase: Sendable {
         try await host.asPostgres.run(["touch", "-a", "--"] + files.map { data.appending($0).string })
     }
 
-    /// One statement a line, as single-user mode wants it. Names and passwords are this program's own, and hold no quotes.
+    /// The SQL that creates the roles, with one statement per line for single-user mode. The names and passwords are
+    /// generated and contain no quotes.
     private var roles: String {
         let quiet = [
             "log_statement TO none", "log_min_duration_statement TO -1", "log_min_error_statement TO panic",

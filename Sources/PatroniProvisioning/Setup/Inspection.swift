@@ -1,4 +1,4 @@
-// Looks at the machine before `init` or `join` changes anything, and says what stands in the way.
+// Checks the node's prerequisites before `init` or `join` changes anything.
 
 import PatroniHTTP
 import PatroniPlatform
@@ -10,12 +10,13 @@ struct Inspection: Sendable {
     let host: Host
     private var layout: Layout { host.layout }
 
-    /// What both commands need: programs, no earlier configuration, free ports. Adds to the plan what has to give way.
+    /// Checks that the binaries are installed, no earlier configuration exists and the ports are free. Adds the
+    /// services that must be stopped to the plan.
     func check(_ machine: MachineRecord, _ plan: inout SetupPlan) async throws(MachineFailure) {
         try await checkEarlierMember()
         var ports = machine.role == .witness ? [] : [layout.ports.restAPI, layout.ports.door]
         if machine.runsEtcd {
-            // patroni-etcd.service names this path and this user.
+            // patroni-etcd.service requires this path and this user.
             try Self.require(["/usr/bin/etcd", "etcdctl"], from: .etcd)
             guard SystemUser.named(layout.etcd) != nil else {
                 throw MachineFailure("user \"\(layout.etcd)\" does not exist\n\(Distribution().hint(toInstall: .etcd))")
@@ -43,7 +44,8 @@ struct Inspection: Sendable {
         throw MachineFailure("could not find program \"\(missing)\"\n\(Distribution().hint(toInstall: package))")
     }
 
-    /// The folder of PostgreSQL's programs: of this major version, or else of the newest.
+    /// Returns the directory of the PostgreSQL binaries of the given major version, or of the newest if `version` is
+    /// nil.
     func programs(version: Int?, given: String?, hint: FilePath? = nil) async throws(MachineFailure) -> FilePath {
         let usual = version.map { [FilePath("/usr/lib/postgresql/\($0)/bin"), FilePath("/usr/pgsql-\($0)/bin")] } ?? []
         let inPath = Machine.findProgram("initdb")?.parent
@@ -86,7 +88,7 @@ struct Inspection: Sendable {
         if FileStamp.areOnOneDisk(data, parent) == false || FileReading.link(data) != nil {
             throw MachineFailure("\(data) is a mount point or a link: name a folder below it with --data-dir")
         }
-        // The agent keeps its flight record beside the data directory.
+        // The agent writes its flight record next to the data directory.
         if FileReading.exists(parent), try await !host.asPostgres.succeeds(["test", "-w", parent.string]) {
             throw MachineFailure(
                 "the user postgres can't write to \(parent): hand it over with chown, or name a folder below a new one "
@@ -113,7 +115,8 @@ struct Inspection: Sendable {
         return server
     }
 
-    /// Debian's package starts an etcd on the loopback. One that has never been written to, and has no peers, is of no use.
+    /// Returns whether the etcd that Debian's package starts on the loopback address is running and unused, with no
+    /// writes and no peers.
     private func hasIdleEtcd() async throws(MachineFailure) -> Bool {
         guard try await host.services.isRunning("etcd.service"), let http = try? HTTPTransport(time: host.time) else {
             return false

@@ -1,4 +1,4 @@
-// The agent of this machine, and its cluster as the store and the members tell it.
+// A client for this node's agent, and for the cluster state in the DCS.
 
 import Logging
 import PatroniClusterModel
@@ -17,7 +17,7 @@ struct LocalMember: Sendable {
     private let client: MemberClient
     private let time: any TimeSource
 
-    /// From the files as they are now.
+    /// Loads the current configuration files.
     init(_ host: Host) throws(MachineFailure) {
         let loader = ConfigurationLoader(path: host.layout.configuration.string, environment: [:])
         try self.init(try MachineFailure.catching { try loader.load().values }, time: host.time)
@@ -44,7 +44,8 @@ struct LocalMember: Sendable {
         } catch { throw MachineFailure("the store can't be read: \(error)") }
     }
 
-    /// Waits until this member takes writes or streams, and returns which. A copy may take as long as it needs.
+    /// Waits until this member accepts writes or is streaming, and returns a description of which. A base backup can
+    /// take any length of time.
     func waitUntilInService(say: (String) -> Void) async throws(MachineFailure) -> String {
         guard let own = configuration.ownMember else { throw MachineFailure("the configuration names no member") }
         var (deadline, failures, isCopying) = (time.now + .seconds(120), Set<JSON>(), false)
@@ -75,7 +76,7 @@ struct LocalMember: Sendable {
                 + "repeat this command")
     }
 
-    /// Lets the cluster choose the successor, as `patronictl switchover` does.
+    /// Requests a switchover and lets the cluster choose the candidate, as `patronictl switchover` does.
     func switchOver(from leader: Member) async throws(MachineFailure) {
         let answer: HTTPAnswer
         do throws(HTTPFailure) {
@@ -91,7 +92,7 @@ struct LocalMember: Sendable {
         }
     }
 
-    /// A page of this node's own REST API.
+    /// Fetches a JSON resource from this node's REST API.
     func page(_ path: String) async -> JSON? {
         guard let own = configuration.ownMember else { return nil }
         return await page(path, of: own)

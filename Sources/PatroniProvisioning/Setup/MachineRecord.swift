@@ -1,21 +1,21 @@
-// What this machine is to its cluster, and how far a command has got with it: a repeated command goes on from here.
+// The persistent record of this node's role and setup progress, from which a repeated command resumes.
 
 import PatroniPlatform
 import PatroniSupport
 
 struct MachineRecord: Sendable, Equatable {
     enum Role: String, Sendable {
-        /// The machine of `patroni init`, which brings the first database.
+        /// The node on which `patroni init` created the cluster.
         case founder
         case server
-        /// etcd only.
+        /// A node that runs only etcd.
         case witness
     }
 
     enum Stage: Sendable, Equatable {
         case settingUp(SetupPlan)
         case member
-        /// The cluster has agreed, and the machine's services are being taken down.
+        /// The cluster has released the node, and its services are being shut down.
         case leaving
     }
 
@@ -23,13 +23,13 @@ struct MachineRecord: Sendable, Equatable {
     var name: String
     var address: String
     var role: Role
-    /// False: the cluster uses a store that was there.
+    /// Whether the node runs an etcd member. It is false with an external DCS.
     var runsEtcd: Bool
     var stage: Stage
 
     var plan: SetupPlan? { if case .settingUp(let plan) = stage { plan } else { nil } }
 
-    /// Nil: neither `init` nor `join` has begun here.
+    /// Reads the record. Returns nil if neither `init` nor `join` has been started on this node.
     static func read(_ layout: Layout) throws(MachineFailure) -> MachineRecord? {
         guard FileReading.exists(layout.record) else { return nil }
         guard let json = try? JSON.parse(try OwnedFile.read(layout.record)), let scope = json["scope"]?.string,
@@ -59,7 +59,8 @@ struct MachineRecord: Sendable, Equatable {
         try OwnedFile.write(layout.record, json.text(.spaced) + "\n", for: .owner)
     }
 
-    /// A name stands in paths, certificates, slots and etcd's variables, so it is a plain word.
+    /// Validates a name. It appears in paths, certificates, slots and etcd settings, so only safe characters are
+    /// allowed.
     static func check(_ name: String, as what: String) throws(MachineFailure) {
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
         guard isPlain, name.count <= 63, let first = name.first, first.isLetter || first.isNumber else {

@@ -1,4 +1,4 @@
-// Writes a configuration as an operator would: in the order of reading, with a comment above each value.
+// Renders `patroni.yml` with its sections in a readable order and a comment above each value.
 
 import PatroniConfiguration
 import PatroniSupport
@@ -17,7 +17,8 @@ enum MemberFile {
             """ + keys.map { lines(tree[$0] ?? .null, at: [$0]).joined(separator: "\n") + "\n" }.joined(separator: "\n")
     }
 
-    /// The library's writer quotes names and values, so they stay text whatever they hold.
+    /// Renders one entry. The YAML library quotes names and values, so that they remain strings regardless of their
+    /// contents.
     private static func lines(_ value: JSON, at path: [String]) -> [String] {
         let key = path.last ?? ""
         guard let table = value.object, !table.isEmpty else {
@@ -42,7 +43,7 @@ enum MemberFile {
             : "As on the machine that has invited this one."
     }
 
-    /// Where the schema's help does not say why this value was chosen.
+    /// Comments for the settings whose schema help does not explain the chosen value.
     private static let comments = [
         "restapi": "Health checks, the dashboard, and the commands of patronictl.",
         "restapi.certfile": "This machine's certificate and key; patroni-care renews them.",

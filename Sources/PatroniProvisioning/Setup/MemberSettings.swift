@@ -1,4 +1,4 @@
-// The configuration of a new cluster's first member, and of a member that joins.
+// Builds the configuration for the first member of a new cluster, and for a joining member.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -10,7 +10,7 @@ struct MemberSettings: Sendable {
     let name: String
     let address: String
 
-    /// What differs from machine to machine.
+    /// The PostgreSQL settings that differ between nodes.
     struct Database: Sendable {
         var dataDirectory: FilePath
         var programs: FilePath
@@ -21,7 +21,8 @@ struct MemberSettings: Sendable {
 
     static let stores = ["etcd3", "consul", "zookeeper"]
 
-    /// `store`: the section of a store that is there; nil for the cluster's own etcd.
+    /// Returns the configuration of the first member. The DCS section is that of an external DCS, or nil for the
+    /// cluster's own etcd.
     func first(scope: String, _ database: Database, _ passwords: Passwords, store: JSONObject?, locale: String)
         -> JSONObject
     {
@@ -53,7 +54,8 @@ struct MemberSettings: Sendable {
         return tree
     }
 
-    /// The same logins, rules and store as the member that has invited this one has now.
+    /// Returns the configuration of a joining member, with the current credentials, authentication rules and DCS of the
+    /// member that authorized the join.
     func joining(_ invitation: Invitation, _ database: Database) -> JSONObject {
         let theirs = invitation.settings
         var tree = JSONObject()
@@ -77,13 +79,13 @@ struct MemberSettings: Sendable {
         return tree
     }
 
-    /// Parameters of PostgreSQL that name files which another machine does not have.
+    /// Returns whether a PostgreSQL parameter depends on files that other nodes do not have.
     static func isOfOneMachine(_ parameter: String) -> Bool {
         parameter == "ssl" || parameter.hasSuffix("_file") || parameter.hasPrefix("ssl_passphrase")
             || ["ssl_crl_dir", "stats_temp_directory"].contains(parameter)
     }
 
-    /// The settings that name a store's certificates, and the names of their copies on a machine that joins.
+    /// Returns the settings that refer to DCS certificate files, and the names of their copies on a joining node.
     static func storeFiles(in tree: JSONObject) -> [(path: [String], name: String)] {
         stores.flatMap { store in
             ["cacert", "cert", "key"].filter { tree[store]?[$0]?.string != nil }.map {

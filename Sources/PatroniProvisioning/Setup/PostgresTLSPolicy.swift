@@ -8,7 +8,8 @@ import SystemPackage
 struct PostgresTLSPolicy: Sendable {
     let layout: Layout
 
-    /// `isAdopted`: the server existed before the cluster, so its socket directory and its `pg_hba` rules are the operator's.
+    /// Adds the policy to `settings`. If `isAdopted` is true, the server predates the cluster and keeps its socket
+    /// directory and `pg_hba` rules.
     func apply(to settings: inout JSONObject, isAdopted: Bool) {
         let postgres = settings["postgresql"]
         let superuser = postgres?["authentication"]?["superuser"]?["username"]?.string ?? "postgres"

@@ -12,7 +12,7 @@ struct QuorumRecovery: Sendable {
     let machine: MachineRecord
     let admin: EtcdAdmin
 
-    /// What this node knows without a quorum.
+    /// The state that this node can determine without a quorum.
     struct State: Sendable {
         var cluster: Cluster?
         var configuration: EffectiveConfiguration
@@ -39,7 +39,7 @@ struct QuorumRecovery: Sendable {
         return State(cluster: cluster, configuration: configuration, risk: risk)
     }
 
-    /// etcd starts once as the only member of its cluster, with everything that it has stored.
+    /// Restarts etcd once as a single-member cluster, keeping all of its data.
     func restartEtcdAlone() async throws(MachineFailure) {
         try await host.services.stop(Services.etcd)
         try await EtcdSnapshots(host: host).copyOwn(before: "forced-removal")
@@ -52,7 +52,7 @@ struct QuorumRecovery: Sendable {
         }
     }
 
-    /// Why the operator's own settings prevent a promotion, or nil.
+    /// Returns the reason why the operator's settings prevent a promotion, or nil if they do not.
     func promotionObstacle(_ state: State) -> String? {
         if state.cluster?.leaderName == name { return nil }
         if state.configuration.cluster.isPaused {
@@ -65,8 +65,9 @@ struct QuorumRecovery: Sendable {
         return nil
     }
 
-    /// A manual failover overrides the rules that keep a stale or asynchronous replica from becoming leader, except for the
-    /// failsafe list. The next leader writes that list again.
+    /// Requests a manual failover, which overrides the rules that keep a stale or asynchronous replica from becoming
+    /// leader. It does not override the failsafe list, so that list is deleted if necessary. The next leader rewrites
+    /// it.
     func requestPromotion(_ state: State) async throws(MachineFailure) {
         let prefix = ClusterPath(state.configuration.agent.cluster).prefix
         let cluster = try await readLocalCopy(prefix: prefix)
@@ -80,7 +81,7 @@ struct QuorumRecovery: Sendable {
             ["key": .string(Base64.encode(prefix + ClusterKey.failover)), "value": .string(Base64.encode(request))])
     }
 
-    /// The lock of the former leader has to expire first, which takes up to one `ttl`.
+    /// Waits until this node is the leader. The former leader's lock must expire first, which takes up to one `ttl`.
     func waitForPromotion(_ state: State) async throws(MachineFailure) {
         let member = try LocalMember(host)
         try await eventually(within: state.configuration.cluster.ttl * 2 + .seconds(60)) { () throws(MachineFailure) in
@@ -96,7 +97,7 @@ struct QuorumRecovery: Sendable {
         }
     }
 
-    /// A serializable read needs no quorum.
+    /// Reads the cluster's keys from the local etcd member. A serializable read needs no quorum.
     private func readLocalCopy(prefix: String) async throws(MachineFailure) -> Cluster {
         let range: JSONObject = [
             "key": .string(Base64.encode(prefix)), "range_end": .string(Base64.encode(prefix.dropLast() + "0")),

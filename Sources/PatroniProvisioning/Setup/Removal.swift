@@ -1,4 +1,4 @@
-// `patroni remove`: takes machines that are gone for good out of etcd, from one that is still there.
+// `patroni remove`: runs on a surviving node and removes permanently lost nodes from etcd.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -8,11 +8,11 @@ struct Removal: Sendable {
     let host: Host
     let machine: MachineRecord
     let admin: EtcdAdmin
-    /// Names or addresses.
+    /// The names or addresses of the nodes to remove.
     let names: [String]
     private var layout: Layout { host.layout }
 
-    /// The members that are meant and still there. Throws if one of them lives, or is unknown.
+    /// Returns the named members that are still in etcd. Throws if one of them is still running or is unknown.
     func find(in survey: EtcdSurvey) async throws(MachineFailure) -> [EtcdSurvey.Member] {
         var found: [EtcdSurvey.Member] = []
         for name in names {
@@ -21,7 +21,8 @@ struct Removal: Sendable {
                 throw MachineFailure("etcd has no member \(name), but \(survey.members.map(\.label).listed("and"))")
             }
             if let obstacle = survey.obstacle(toRemoving: member) { throw MachineFailure(obstacle) }
-            // A learner is what an abandoned join has left: it has no vote, and its machine no agent.
+            // A learner is left over from an abandoned join. It has no vote and its node has no agent, so it may still
+            // be running.
             if !member.isLearner { try await requireSilence(of: member.address, member.label) }
             found.append(member)
         }
@@ -35,7 +36,8 @@ struct Removal: Sendable {
         }
     }
 
-    /// A node enforces its own removal. The releases that do so are those whose maintenance service publishes a status.
+    /// Warns about nodes whose release does not enforce its own removal. Releases that do enforce it also publish a
+    /// maintenance status.
     func warnOfEarlierReleases(_ nodes: [String], etcd url: String) async {
         let current = (try? await MaintenanceKeys(admin: admin, url: url).read(.status)) ?? [:]
         for node in nodes where current[node] == nil {
@@ -45,9 +47,10 @@ struct Removal: Sendable {
         }
     }
 
-    // MARK: without a majority
+    // MARK: Loss of quorum
 
-    /// All other voters have to be silent: two of them that still reach each other would go on as a second cluster.
+    /// Checks that all other voters are unreachable, because two that can still reach each other would continue as a
+    /// second cluster.
     private func checkAlone(_ survey: EtcdSurvey?) async throws(MachineFailure) {
         let known = StoreFile(layout: layout).urls.compactMap(EtcdSurvey.host(of:))
         for address in survey?.members.map(\.address) ?? known where address != machine.address {
@@ -62,7 +65,8 @@ struct Removal: Sendable {
         }
     }
 
-    /// The caller has established that etcd has no quorum, or that this node is its only member already.
+    /// Continues the cluster with this node alone. The caller must have established that etcd has no quorum, or that
+    /// this node is already its only member.
     func continueAlone(_ survey: EtcdSurvey?, acceptsDataLoss: Bool, skipsPrompt: Bool) async throws(MachineFailure) {
         try await checkAlone(survey)
         let recovery = QuorumRecovery(host: host, machine: machine, admin: admin)

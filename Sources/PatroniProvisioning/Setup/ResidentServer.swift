@@ -1,4 +1,5 @@
-// A PostgreSQL server that is on the machine already, as Debian's package starts one. Its files are never removed.
+// A PostgreSQL server that already exists on the node, such as the one that Debian's package starts. Its files are
+// never removed.
 
 import PatroniPlatform
 import PatroniPostgres
@@ -7,9 +8,9 @@ import SystemPackage
 
 struct ResidentServer: Sendable, Equatable {
     var dataDirectory: FilePath
-    /// The service that runs it.
+    /// The systemd unit that runs the server.
     var unit: String?
-    /// Debian's `start.conf`, which says whether it starts with the machine.
+    /// The path of Debian's `start.conf`, which controls whether the server starts at boot.
     var startFile: FilePath?
 
     init(dataDirectory: FilePath, unit: String? = nil, startFile: FilePath? = nil) {
@@ -27,11 +28,11 @@ struct ResidentServer: Sendable, Equatable {
         ["data": .string(dataDirectory.string), "unit": JSON(unit), "start_file": JSON(startFile?.string)]
     }
 
-    /// One of Debian's clusters that has this port now, or will want it at the next boot.
+    /// Returns the Debian cluster that is using this port or will use it at the next boot.
     static func debian(on port: Int, _ host: Host) async throws(MachineFailure) -> ResidentServer? {
         guard Machine.findProgram("pg_lsclusters") != nil else { return nil }
         for line in try await host.tools.run(["pg_lsclusters", "--no-header"]).split(separator: "\n") {
-            // Version, name, port, status, owner, data directory, log.
+            // The columns are version, name, port, status, owner, data directory and log file.
             let row = line.split(separator: " ")
             guard row.count >= 6, Int(row[2]) == port else { continue }
             let startFile = FilePath("/etc/postgresql/\(row[0])/\(row[1])/start.conf")
@@ -44,8 +45,8 @@ struct ResidentServer: Sendable, Equatable {
         return nil
     }
 
-    /// A server that Debian's tools don't know. A service counts as its own only if it is named after PostgreSQL: a server
-    /// started by hand lives in the service of a login.
+    /// Returns a server that Debian's tools do not manage. A unit is attributed to it only if the unit's name contains
+    /// "postgres", because a manually started server runs in the unit of a login session.
     static func other(in dataDirectory: FilePath) -> ResidentServer {
         let pid = (try? FileReading.text(dataDirectory.appending("postmaster.pid")))?.prefix(while: \.isNumber) ?? ""
         let groups = (try? FileReading.text(FilePath("/proc/\(pid)/cgroup"))) ?? ""
@@ -55,7 +56,8 @@ struct ResidentServer: Sendable, Equatable {
 
     var isRunning: Bool { ServerPrograms.folder(ofServerIn: dataDirectory) != nil }
 
-    /// Debian's service passes these variables to the server, for example as credentials for `archive_command`.
+    /// Throws if Debian's service passes environment variables to the server, such as credentials for
+    /// `archive_command`.
     func requireEmptyEnvironment() throws(MachineFailure) {
         guard let startFile else { return }
         let file = startFile.removingLastComponent().appending("environment")
@@ -67,7 +69,7 @@ struct ResidentServer: Sendable, Equatable {
         )
     }
 
-    /// Stops it in good order, and keeps it from starting with the machine.
+    /// Shuts the server down cleanly and prevents it from starting at boot.
     func retire(_ host: Host) async throws(MachineFailure) {
         if let startFile {
             let text =
@@ -85,7 +87,7 @@ struct ResidentServer: Sendable, Equatable {
     }
 }
 
-/// SQL on a server of this machine, as `postgres` through its socket.
+/// Runs SQL on a local server as `postgres` through its Unix socket.
 struct LocalSQL: Sendable {
     let host: Host
     let port: Int
@@ -96,7 +98,7 @@ struct LocalSQL: Sendable {
         return String(try await host.asPostgres.run(words, input: Self.session + script).filter { $0 != "\n" })
     }
 
-    /// Overrides the defaults of an existing server under which the statements would fail.
+    /// SQL that overrides those defaults of an existing server under which the statements would fail.
     private static let session = """
         SET default_transaction_isolation = 'read committed'; SET default_transaction_read_only = off;
         SET statement_timeout = 0; SET lock_timeout = 0; SET ROLE NONE;
@@ -107,7 +109,7 @@ struct LocalSQL: Sendable {
         "host=/var/run/postgresql port=\(port) user=postgres dbname=\(database)"
     }
 
-    /// Nothing was made there since `initdb`, whose objects have numbers below 16384.
+    /// Returns whether no object has been created since `initdb`, whose objects have OIDs below 16384.
     func isUnused() async throws(MachineFailure) -> Bool {
         let catalogs = ["database", "authid", "class", "proc", "type", "namespace", "largeobject_metadata"]
         let made = catalogs.map { "EXISTS (SELECT FROM pg_catalog.pg_\($0) WHERE oid >= 16384)" }

@@ -1,4 +1,4 @@
-// Carries a plan out step by step, for `init` and `join` alike, and notes each step's end.
+// Executes the setup plan of `init` or `join` step by step, and records each completed step.
 
 import PatroniPlatform
 import PatroniSupport
@@ -9,7 +9,7 @@ struct Setup {
     private(set) var machine: MachineRecord
     private var layout: Layout { host.layout }
 
-    /// What will be done, in the operator's words.
+    /// Returns a description of the plan for the operator.
     static func announcement(_ machine: MachineRecord, _ layout: Layout) -> String {
         guard let plan = machine.plan else { return "" }
         var lines = [
@@ -34,7 +34,7 @@ struct Setup {
             + lines.map { "  - \($0)" }.joined(separator: "\n")
     }
 
-    /// On a machine that is set up it changes no file: it starts what is stopped, and waits for it.
+    /// Runs the remaining steps. On a node that is already set up, it only starts stopped services and waits for them.
     mutating func run() async throws(MachineFailure) -> MachineRecord {
         try machine.write(layout)
         while var plan = machine.plan {
@@ -87,7 +87,7 @@ struct Setup {
         try OwnedFile.folder(layout.certificates, for: agent)
         var files = plan.files
         if machine.role == .founder {
-            // Nothing trusts the authority before this step has ended, so a repeated step may make a new one.
+            // Nothing trusts the CA until this step is complete, so a repeated step can safely create a new one.
             let new = try await CertificateAuthority(host: host).create(for: machine.scope)
             files = [SetupPlan.authority: new.certificate, SetupPlan.authorityKey: new.key]
         }
@@ -106,9 +106,9 @@ struct Setup {
         try await CertificateAuthority(host: host).issue(for: machine)
     }
 
-    /// Whether an earlier attempt at this step has left data of etcd that must be deleted. No agent has written to a founder's
-    /// etcd yet, and a first start that was cut short may never elect a leader. A member that was removed meanwhile can't start
-    /// under its old identity.
+    /// Returns whether an earlier attempt at this step left etcd data that must be deleted. On the first node, no agent
+    /// has written to etcd yet, and an interrupted first start might never elect a leader. A member that has since been
+    /// removed cannot start under its old identity.
     private func hasUselessEtcdData(_ admin: EtcdAdmin) async -> Bool {
         if OwnedFile.isEmpty(layout.etcdData) { return false }
         if machine.role == .founder { return true }

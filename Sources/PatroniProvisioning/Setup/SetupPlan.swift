@@ -1,28 +1,30 @@
-// All that `init` or `join` has decided, passwords and keys included. It is written down before the first change.
+// Everything that `init` or `join` has decided, including passwords and keys. It is saved before the first change.
 
 import PatroniClusterModel
 import PatroniSupport
 
 struct SetupPlan: Sendable, Equatable {
-    /// In their order. Each can be repeated, as a command may be killed before it has noted the step's end.
+    /// The steps in order. Each is idempotent, because a command can be killed before it has recorded the step's
+    /// completion.
     enum Step: String, Sendable, CaseIterable { case certificates, etcd, roles, database, configuration, agent }
 
     static let authority = "ca.crt"
     static let authorityKey = "ca.key"
 
-    /// The member's configuration; empty for a witness.
+    /// The member's configuration, which is empty for a witness.
     var settings = JSONObject()
-    /// PEM texts by their names.
+    /// The contents of PEM files, keyed by file name.
     var files: [String: String] = [:]
-    /// The members of the etcd that this machine joins.
+    /// The client URLs of the etcd cluster that this node joins.
     var etcdURLs: [String] = []
-    /// A PostgreSQL server that has to give up its port, and its service.
+    /// An existing PostgreSQL server that must release its port.
     var resident: ResidentServer?
-    /// The resident server's data become the cluster's.
+    /// Whether the cluster takes over the existing server's data.
     var adopts = false
-    /// The configuration files in the adopted data directory, by name, as they were when `settings` were taken from them.
+    /// The contents of the configuration files in the adopted data directory at the time that `settings` was derived,
+    /// keyed by name.
     var supersededFiles: [String: String] = [:]
-    /// Debian's package has started an etcd that holds no keys.
+    /// Whether to stop the unused etcd that Debian's package has started.
     var endsIdleEtcd = false
     var next = Step.certificates
 
@@ -48,7 +50,7 @@ struct SetupPlan: Sendable, Equatable {
         ]
     }
 
-    /// A text of the section `postgresql`.
+    /// Returns a string value from the `postgresql` section.
     func postgres(_ path: String...) -> String { settings.value(at: ["postgresql"] + path[...])?.string ?? "" }
 
     var port: Int { Endpoint.split(postgres("connect_address"), defaultPort: 5432)?.port ?? 5432 }

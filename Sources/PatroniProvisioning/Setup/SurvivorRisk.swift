@@ -1,4 +1,4 @@
-// Which commits are lost if the cluster continues with one surviving node.
+// Assesses which commits might be lost if the cluster continues with one surviving node.
 
 import PatroniClusterModel
 
@@ -6,15 +6,16 @@ import PatroniClusterModel
 /// no case proves that nothing is lost.
 enum SurvivorRisk: Sendable, Equatable {
     case wasLeader
-    /// The other nodes had no quorum of their own, so the primary could not stop waiting for this standby.
+    /// The other nodes had no quorum of their own, so the primary had to keep waiting for this standby.
     case wasSynchronousStandby
-    /// With a quorum of their own, the other nodes drop an unreachable standby from `/sync` and continue to commit.
+    /// The other nodes might have had a quorum, removed this unreachable standby from `/sync` and continued to commit.
     case mightHaveBeenDropped
     case wasAsynchronousReplica
     /// The local etcd has not been part of a quorum since it started, so the other nodes might have continued for any length of time.
     case wasOffline
 
-    /// `cluster`: the survivor's copy of the cluster's keys, or nil if its etcd has not had a leader since it started.
+    /// Assesses the risk. `cluster` is the survivor's copy of the cluster's keys, or nil if its etcd has not had a
+    /// leader since it started.
     init(name: MemberName, cluster: Cluster?, settings: ClusterSettings, voters: Int) {
         guard let cluster else {
             self = .wasOffline

@@ -4,7 +4,8 @@ import PatroniSupport
 
 struct AuthRateLimiter: Sendable {
     static let maximumDelay = Duration.seconds(60)
-    /// Any further addresses share one delay, which bounds both memory and the number of guesses.
+    /// The number of addresses that are tracked individually. Further addresses share one delay, which bounds both
+    /// memory and the number of guesses.
     static let maximumAddresses = 1024
     private static let retention = Duration.seconds(600)
 

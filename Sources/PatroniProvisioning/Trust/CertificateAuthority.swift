@@ -5,11 +5,12 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The clock is not trusted. A certificate starts when the CA certificate does, and never expires before the one that it
-/// replaces. Every peer that accepted the old certificate therefore accepts the new one, whatever any clock shows.
+/// Issues certificates without trusting the clock. A certificate is valid from the start of the CA certificate, and
+/// never expires before the one that it replaces. Every peer that accepted the old certificate therefore accepts the
+/// new one, regardless of its clock.
 struct CertificateAuthority: Sendable {
     static let certificateLife = Duration.seconds(365 * 86400)
-    /// etcd reads the CA certificate only at startup, so it has to outlast the cluster.
+    /// The lifetime of the CA certificate. etcd reads it only at startup, so it must outlast the cluster.
     private static let ownLife = Duration.seconds(100 * 365 * 86400)
 
     let host: Host
@@ -24,7 +25,8 @@ struct CertificateAuthority: Sendable {
         return life
     }
 
-    /// Creates a CA, as PEM texts. It is valid from 1970, so a clock that is ahead during `init` does no harm.
+    /// Creates a CA certificate and key in PEM format. The certificate is valid from 1970, so a clock that is ahead
+    /// during `init` does no harm.
     func create(for scope: String) async throws(MachineFailure) -> (certificate: String, key: String) {
         let extensions = "basicConstraints = critical, CA:true, pathlen:0\nkeyUsage = critical, keyCertSign"
         let request = try await SigningRequest(host.tools)
@@ -48,7 +50,8 @@ struct CertificateAuthority: Sendable {
         return try await sign(request.text, for: subject, replacing: expiry) + request.key
     }
 
-    /// Uses only the public key of `request`. `expiry` is the end of the certificate that the new one replaces.
+    /// Signs a certificate, using only the public key of `request`. `expiry` is the expiry of the certificate that it
+    /// replaces.
     func sign(_ request: String, for subject: CertificateSubject, replacing expiry: WallTime?)
         async throws(MachineFailure) -> String
     {
@@ -61,7 +64,8 @@ struct CertificateAuthority: Sendable {
         return try await sign(request, subject.distinguishedName, subject.extensions, (own.start, end), ownKey: nil)
     }
 
-    /// The first certificate of `text` and its SHA-256 hash. Any further certificates are discarded, so they gain no trust.
+    /// Returns the first certificate in `text` and its SHA-256 hash. Further certificates are discarded, so that they
+    /// are never trusted.
     static func first(in text: String, _ tools: Tools) async throws(MachineFailure) -> (pem: String, hash: String) {
         let output = try await tools.run(["openssl", "x509", "-fingerprint", "-sha256"], input: text)
         let parts = output.split(separator: "\n", maxSplits: 1)
@@ -71,7 +75,8 @@ struct CertificateAuthority: Sendable {
         return (String(parts[1]), hash.lowercased().filter(\.isHexDigit))
     }
 
-    /// Uses `openssl ca`, the only command of OpenSSL 3.0 that can set the start date. With `ownKey`, the result is self-signed.
+    /// Signs with `openssl ca`, the only OpenSSL 3.0 command that can set the start date. If `ownKey` is given, the
+    /// result is self-signed.
     private func sign(
         _ request: String, _ subject: String, _ extensions: String, _ period: (start: WallTime, end: WallTime),
         ownKey: String?
@@ -118,6 +123,6 @@ struct CertificateAuthority: Sendable {
         """
     }
 
-    /// `20261225182000Z`.
+    /// Formats a time for OpenSSL, as in `20261225182000Z`.
     private static func date(_ time: WallTime) -> String { time.iso8601().filter(\.isNumber).prefix(14) + "Z" }
 }

@@ -1,4 +1,4 @@
-// Whom a certificate identifies: a node, or the join service.
+// The subject of a certificate: a node or the join service.
 
 import PatroniHTTP
 import PatroniSupport
@@ -10,7 +10,8 @@ struct CertificateSubject: Sendable {
     static let joinService = CertificateSubject(
         unit: joinServiceName, usage: "serverAuth", names: ["DNS:\(joinServiceName)"])
 
-    /// There is no common name: etcd's gateway rejects certificates that have one if authentication is enabled.
+    /// The subject name. It has no common name, because etcd's gateway rejects certificates that have one if
+    /// authentication is enabled.
     let distinguishedName: String
     let extensions: String
 

@@ -1,4 +1,4 @@
-// What a new machine is told at the door: all that it needs to set itself up.
+// The response of the join service, which contains everything that a new node needs to set itself up.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -7,14 +7,15 @@ import SystemPackage
 
 struct Invitation: Sendable, Equatable {
     var scope: String
-    /// The inviting member's configuration as it is now; empty for a witness, which needs no password.
+    /// The current configuration of the authorizing member. It is empty for a witness, which needs no passwords.
     var settings = JSONObject()
-    /// PEM texts by their names: the CA certificate, the CA key (not for a witness), and the files of an external DCS.
+    /// The contents of PEM files, keyed by name: the CA certificate, the CA key (not for a witness), and the files of
+    /// an external DCS.
     var files: [String: String] = [:]
     var postgresVersion: Int?
-    /// The members that the store knows.
+    /// The names of the members in the DCS.
     var names: [String] = []
-    /// The members of the cluster's own etcd; empty when it has none.
+    /// The members of the cluster's own etcd. The list is empty with an external DCS.
     var etcdMembers: [EtcdSurvey.Member] = []
     var seenAddress: String
 
@@ -23,7 +24,7 @@ struct Invitation: Sendable, Equatable {
         self.seenAddress = seenAddress
     }
 
-    /// As this machine gives it.
+    /// Builds the response from this node's configuration.
     init(from host: Host, isWitness: Bool, client: String) async throws(MachineFailure) {
         let machine = try MachineRecord.require(host.layout)
         let member = try LocalMember(host)

@@ -10,7 +10,7 @@ struct JoinClient: Sendable {
     let door: Endpoint
     let token: JoinToken
     let host: Host
-    /// How long an unreachable service is retried. Each new token restarts it.
+    /// How long an unreachable service is retried. The service restarts whenever a token is created.
     var timeout = Duration.seconds(5)
 
     func invitation(asWitness: Bool) async throws(MachineFailure) -> Invitation {

@@ -25,10 +25,12 @@ final class JoinServer: RequestHandler {
         self.invite = invite
     }
 
-    /// Returns when the last token has expired. `opened` is called once the server listens, or if there is no token.
+    /// Serves requests until the last token has expired. `opened` is called once the server is listening, or
+    /// immediately if there is no token.
     func serve(at address: String, opened: @Sendable () -> Void) async throws(MachineFailure) {
         if await tokens().isEmpty { return opened() }
-        // The node's certificate would prove nothing, because the postgres and etcd users of every node can read one.
+        // The service has its own certificate. A node certificate would prove nothing, because the postgres and etcd
+        // users of every node can read one.
         let identity = host.layout.joinRuntime.appending("service.pem")
         try OwnedFile.folder(host.layout.joinRuntime, for: .owner)
         try OwnedFile.write(
@@ -81,12 +83,13 @@ final class JoinServer: RequestHandler {
         return certificate
     }
 
-    /// A lower bound for new certificates, which keeps them valid if this node's clock is behind.
+    /// The expiry of this node's certificate. As a lower bound for new certificates, it keeps them valid if this node's
+    /// clock is behind.
     private var ownExpiry: WallTime? {
         (try? OwnedFile.read(host.layout.memberIdentity)).flatMap { CertificateLife(pem: $0) }?.end
     }
 
-    /// Requests are concurrent, so each signature has its own scratch directory.
+    /// Returns a CA with its own scratch directory, because requests are handled concurrently.
     private func authority() -> CertificateAuthority {
         var host = host
         host.layout.privateScratch =
@@ -94,7 +97,8 @@ final class JoinServer: RequestHandler {
         return CertificateAuthority(host: host)
     }
 
-    /// Checks and counts under one lock, so that concurrent requests get no more attempts than sequential ones.
+    /// Returns the HTTP status for a rejected request. Checking and counting share one lock, so that concurrent
+    /// requests get no more attempts than sequential ones.
     private func refusal(of request: ServerRequest, _ tokens: [JoinToken]) -> Int? {
         let accepted =
             switch (request.method, request.path) {

@@ -1,9 +1,9 @@
-// The word that lets a machine join: `K1`, the hash of the cluster's authority, a name and a secret.
+// The token that authorizes a node to join: `K1`, the hash of the cluster's CA certificate, a name and a secret.
 
-/// The hash tells the new machine that it speaks to the right cluster, the secret tells the cluster that the machine is invited.
+/// The hash authenticates the cluster to the new node, and the secret authenticates the node to the cluster.
 struct JoinToken: Sendable, Equatable, CustomStringConvertible {
     var authorityHash: String
-    /// Shown before the door has proved itself, and good for the authority's public certificate alone.
+    /// The public part, which is sent before the join service is verified. It grants access only to the CA certificate.
     var name: String
     var secret: String
 
@@ -24,8 +24,9 @@ struct JoinToken: Sendable, Equatable, CustomStringConvertible {
         self.init(authorityHash: parts[0], name: parts[1], secret: parts[2])
     }
 
-    /// Starts the name of every token whose join service has its own certificate. The token, not the server, determines how the
-    /// server is verified, so an impostor cannot force a downgrade. Earlier versions treat the prefix as random digits.
+    /// The name prefix of every token whose join service has its own certificate. The token, not the server, determines
+    /// how the server is verified, so an impostor cannot force a downgrade. Earlier versions treat the prefix as random
+    /// digits.
     static let verifiedServicePrefix = "000002"
 
     var requiresServiceCertificate: Bool { name.hasPrefix(Self.verifiedServicePrefix) }

@@ -1,4 +1,4 @@
-// This node's certificate files: when they have to be renewed, and their replacement.
+// Checks and renews this node's certificate files.
 
 import PatroniHTTP
 import PatroniPlatform
@@ -18,19 +18,19 @@ struct NodeCertificates: Sendable {
         [(layout.memberIdentity, layout.postgres)] + (node.runsEtcd ? [(layout.etcdIdentity, layout.etcd)] : [])
     }
 
-    /// Nil for a file that is missing or unreadable.
+    /// The validity period of each certificate, or nil for a file that is missing or unreadable.
     private var periods: [CertificateLife?] {
         files.map { file in (try? OwnedFile.read(file.path)).flatMap { CertificateLife(pem: $0) } }
     }
 
-    /// When the first certificate expires; 1970 if one is missing.
+    /// The earliest expiry of the certificates, or 1970 if one is missing.
     var earliestExpiry: WallTime {
         periods.compactMap { $0?.end ?? WallTime(secondsSince1970: 0) }.min() ?? host.time.wallTime
     }
     var latestExpiry: WallTime? { periods.compactMap { $0?.end }.max() }
 
-    /// Whether a certificate is missing, not valid yet or about to expire. A limit that the CA imposes does not count, because a
-    /// renewal cannot change it.
+    /// Returns whether a certificate is missing, not yet valid or about to expire. A limit that the CA imposes is
+    /// ignored, because a renewal cannot change it.
     func isRenewalDue() throws(MachineFailure) -> Bool {
         let (limits, now) = (try authority.validity(), host.time.wallTime)
         return periods.contains { period in
@@ -48,7 +48,8 @@ struct NodeCertificates: Sendable {
         }
     }
 
-    /// Installs a certificate that another node has signed, with its key, if it is at least as good as the current ones.
+    /// Installs a certificate that another node has signed, together with its key. It must be valid for at least as
+    /// long as the current ones.
     func install(_ identity: String) async throws(MachineFailure) {
         try await host.tools.run(
             ["openssl", "verify"] + Self.verification(name: node.name, address: node.address, layout), input: identity)
@@ -61,7 +62,8 @@ struct NodeCertificates: Sendable {
         for (path, user) in files { try OwnedFile.write(path, identity, for: .group(of: user)) }
     }
 
-    /// OpenSSL options that accept only the cluster's certificate for this name and address, regardless of the clock.
+    /// Returns OpenSSL options that accept only the cluster's certificate for this name and address, regardless of the
+    /// clock.
     static func verification(name: String, address: String, _ layout: Layout) -> [String] {
         [
             "-CAfile", layout.authority.string, "-no-CApath", "-no-CAstore", "-no_check_time", "-purpose", "sslclient",

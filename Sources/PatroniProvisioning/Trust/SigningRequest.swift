@@ -1,12 +1,12 @@
 // A new private key and the certificate signing request (CSR) for it.
 
 struct SigningRequest: Sendable {
-    /// Both are PEM texts. The key never leaves the node.
+    /// The private key in PEM format. It never leaves the node.
     let key: String
     let text: String
     private let publicKey: String
 
-    /// The request has a placeholder subject, because the CA sets the subject.
+    /// Generates a key and a request. The request has a placeholder subject, because the CA sets the subject.
     init(_ tools: Tools) async throws(MachineFailure) {
         let key = try await tools.run([
             "openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256",
@@ -17,7 +17,7 @@ struct SigningRequest: Sendable {
         self.key = key
     }
 
-    /// The certificate and the key in one text, or nil if `certificate` was not issued for this key.
+    /// Returns the certificate followed by the key, or nil if `certificate` was not issued for this key.
     func identity(with certificate: String, _ tools: Tools) async -> String? {
         guard let first = try? await CertificateAuthority.first(in: certificate, tools).pem,
             (try? await tools.run(["openssl", "x509", "-noout", "-pubkey"], input: first)) == publicKey

@@ -1,4 +1,4 @@
-// The tokens that this machine has given out, each with its end.
+// The join tokens that this node has issued, with their expiry times.
 
 import PatroniPlatform
 import PatroniSupport
@@ -8,7 +8,7 @@ struct TokenFile: Sendable {
 
     let host: Host
 
-    /// The oldest first. A file that can't be read holds none, which keeps the door shut.
+    /// The unexpired tokens, oldest first. An unreadable file yields none, which keeps the join service closed.
     var valid: [Entry] {
         let rows = (try? JSON.parse(try FileReading.bytes(host.layout.tokens)))?.array ?? []
         let now = host.time.wallTime

@@ -1,13 +1,15 @@
-// Certificate renewal for a witness, which has no CA key. The request and the certificate travel through etcd.
+// Certificate renewal for a witness, which has no CA key. The request and the certificate are exchanged through etcd.
 
 import PatroniHTTP
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// The witness's side. It signs the request with its current key, so no other client of etcd can obtain its certificate.
+/// The witness's part of the renewal. It signs the request with its current key, so no other etcd client can obtain its
+/// certificate.
 struct WitnessRenewal {
-    /// A renewal does not help if the signer's clock is behind, so it is not repeated immediately.
+    /// The minimum time between renewals. A renewal does not help if the signer's clock is behind, so it is not
+    /// repeated immediately.
     private static let pause = Duration.seconds(3600)
     private static let timeout = Duration.seconds(60)
 
@@ -17,8 +19,8 @@ struct WitnessRenewal {
 
     init(_ certificates: NodeCertificates) { self.certificates = certificates }
 
-    /// Takes the next step, and returns true if it has installed a new certificate. A witness that an earlier version has set up
-    /// holds the CA key. It deletes the key only after a database node has proved that it can sign.
+    /// Performs the next step, and returns true if it installed a new certificate. A witness that an earlier version
+    /// set up holds the CA key, and deletes it only after a database node has signed a request.
     mutating func advance(_ keys: MaintenanceKeys) async throws(MachineFailure) -> Bool {
         let (host, name) = (certificates.host, certificates.node.name)
         let isDue = try certificates.isRenewalDue() && lastRenewal.map { host.time.now >= $0 + Self.pause } ?? true
@@ -57,7 +59,7 @@ struct WitnessRenewal {
     }
 }
 
-/// A database node's side. If several nodes sign the same request, each certificate is equally good.
+/// A database node's part of the renewal. If several nodes sign the same request, any of the certificates can be used.
 struct WitnessSigner {
     private let host: Host
     /// The last rejected request of each member, which is not examined again.

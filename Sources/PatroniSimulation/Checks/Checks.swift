@@ -1,4 +1,4 @@
-// The invariants, checked after every step of a history.
+// The invariants that are checked after every step of a history, which is one simulation run.
 
 import PatroniClusterModel
 import PatroniDCSCore
@@ -6,17 +6,17 @@ import PatroniHA
 import PatroniPorts
 import PatroniSupport
 
-/// Sees the true state of the whole cluster, which no member can.
+/// Checks the invariants against the true state of the whole cluster, which no member can observe.
 struct Checks {
     private var seenPromotions = 0
-    /// The promotion of the latest timeline in the cluster's history.
+    /// The promotion that created the latest timeline in the cluster's timeline history.
     private var recorded: ModelWriter?
     private var manualFailover: ManualFailover?
     private var identifier: SystemIdentifier?
     private var healedAt: Moment?
     private var convergedAt: Moment?
 
-    /// By member: when its agent last ordered a promotion.
+    /// When each member's agent last requested a promotion.
     private var orders: [Int: Moment] = [:]
     private var exposure: Exposure
     private var standstill = Standstill()
@@ -25,16 +25,16 @@ struct Checks {
     private var syncBeforeDemotion: KeyVersion?
     private var successors = TakeoverList.noSuccessors
 
-    /// A forced failover may lose commits that the candidate does not have; that is the operator's choice.
+    /// A manual failover is allowed to lose commits that the candidate does not have, because the operator chose that.
     private struct ManualFailover {
         var member: Int
-        /// Nil while the request is in the store; then a time limit for the promotion.
+        /// The deadline for the promotion. It is nil while the request is in the DCS.
         var until: Moment?
     }
 
     init(members: Int) { exposure = Exposure(members: members) }
 
-    // MARK: after every step
+    // MARK: Checks after every step
 
     mutating func afterEvery(_ world: World) {
         oneWriter(world)
@@ -45,7 +45,7 @@ struct Checks {
         if let problem = clusterPromotion.look(world) { world.violate(.standbyLeader, problem) }
     }
 
-    /// Invariant 1: one writer.
+    /// Invariant 1: at most one server accepts writes.
     private mutating func oneWriter(_ world: World) {
         let exposed = exposure.look(world)
         var believers = 0
@@ -53,12 +53,12 @@ struct Checks {
         var isSpared = false
         for index in world.members.indices where world.fleet.acceptsWrites(on: ServerID(index)) {
             let member = world.members[index]
-            // A server that stands still accepts no writes; it is checked again as soon as it moves.
+            // A frozen server accepts no writes. It is checked again as soon as it resumes.
             if world.fleet[ServerID(index)].isFrozen { continue }
             let isLeftAlone = isLeftAlone(member, world)
             if !member.isPutDown, !isLeftAlone { writers += 1 }
             if member.isSpared { isSpared = true }
-            // An agent lets no server accept writes in the last moments of a lease: clocks drift by up to one part in a hundred.
+            // An agent stops writes shortly before its lease expires, because clocks drift by up to 1%.
             if !isLeftAlone, let life = member.life,
                 life.lease.isValid(at: member.clock.local(world.now) + life.timings.ttl / 50)
             {
@@ -78,26 +78,27 @@ struct Checks {
         }
     }
 
-    /// A primary whose agent alone has failed may accept writes until its lease ends. Standbys don't seal against such a leader;
-    /// when it is cut off within the same two seconds they can't tell the difference. It can't acknowledge these writes: its
-    /// commits wait for standbys, whatever the cluster has decided since. A new agent stops it, but needs a moment for that.
+    /// Returns whether this is a primary without a working agent, which is allowed to accept writes until its lease
+    /// expires. Replicas do not seal against such a leader, but they cannot tell the difference if it is also isolated
+    /// within the same two seconds. It cannot acknowledge these writes, because its commits wait for synchronous
+    /// standbys regardless of later decisions in the cluster. A new agent stops it, but needs a short time to do so.
     private func isLeftAlone(_ member: SimulatedMember, _ world: World) -> Bool {
         let isAgentThere =
             member.life.map { life in
                 !life.isFrozen && life.firstDecision.map { world.now > $0 + .seconds(2) } ?? false
             } ?? false
         guard !isAgentThere, world.fleet.commitsWait(on: ServerID(member.index)) else { return false }
-        // Without a fencer nothing ends it after the lease either.
+        // Without a fencer, nothing stops it after the lease has expired either.
         return !world.plan.hasFencer || member.safeUntil.map { world.now < $0 } ?? false
     }
 
-    /// Members learn of the end of maintenance mode one after another.
+    /// Returns whether any member is in maintenance mode. Members observe its end at different times.
     private func isPausedForSome(_ world: World) -> Bool {
         world.store.cluster.configuration?.values["pause"] == true
             || world.members.contains { $0.life?.isPaused ?? $0.wasPaused }
     }
 
-    /// Invariants 2 and 3: no lost commits, no forks.
+    /// Invariants 2 and 3: no acknowledged commit is lost, and the timeline history does not fork.
     private mutating func promotions(_ world: World) {
         while seenPromotions < world.fleet.promotions.count {
             let promotion = world.fleet.promotions[seenPromotions]
@@ -117,8 +118,8 @@ struct Checks {
         world.trace.say(
             world.now, .member(promotion.server.index),
             "is a primary on timeline \(promotion.timeline) from \(promotion.position) on")
-        // The order was given while the member could lead, and the server stood still until another led: stopping it now is a
-        // matter of invariant 1.
+        // The promotion was requested while the member held the lease, and the server was frozen until another member
+        // became the leader. Invariant 1 covers stopping it.
         let ordered = orders.removeValue(forKey: promotion.server.index)
         let isOvertaken = world.fleet.promotions.contains { other in
             guard let ordered, other.server != promotion.server else { return false }
@@ -131,7 +132,8 @@ struct Checks {
             } ?? false
         if isManual {
             world.fleet.giveUpWhatIsMissing(on: promotion.server)
-            // The operator has chosen which history counts, whether or not the new primary lives to record it.
+            // The operator has chosen which timeline history is valid, even if the new primary fails before recording
+            // it.
             if let recorded, world.fleet[promotion.server].files?.log.holds(recorded) == false { self.recorded = nil }
         } else if !promotion.lost.isEmpty {
             world.violate(.noLostCommits, "\(name) leads without acknowledged commits: \(promotion.lost)")
@@ -141,9 +143,9 @@ struct Checks {
         }
     }
 
-    // MARK: the store
+    // MARK: DCS changes
 
-    /// When the present leader got the leader key.
+    /// When the current leader acquired the leader lock.
     var leaderSince: Moment? { clusterPromotion.leaderSince }
 
     mutating func storeChanged(_ world: World, _ event: KeyEvent) {
@@ -167,14 +169,14 @@ struct Checks {
         }
     }
 
-    /// The lists in a restored DCS are those of an earlier leader, and the present one replaces them.
+    /// The lists in a restored DCS belong to an earlier leader, and the current one replaces them.
     mutating func storeWasRestored() { successors = .noSuccessors }
 
-    /// Acknowledged commits are promised to survive as long as the sync key names a leader.
+    /// Acknowledged commits are guaranteed to survive as long as the sync key names a leader.
     private func syncChanged(_ world: World, _ sync: SyncState) {
         world.fleet.advance(to: world.now)
-        // Only members with the candidate's data may lead from now on: commits that it lacks are given up, whether the failover
-        // succeeds or not.
+        // From here on, only members with the candidate's data can become the leader. Commits that it lacks are no
+        // longer guaranteed, even if the failover does not succeed.
         if let manual = manualFailover, manual.until.map({ world.now < $0 }) ?? true,
             sync.leader == world.members[manual.member].name
         {
@@ -192,7 +194,8 @@ struct Checks {
         }
     }
 
-    /// A leader takes another name in its list for a takeover, and steps down. So only a takeover may write one there.
+    /// A leader treats another name in its successor list as a takeover and steps down, so only a takeover is allowed
+    /// to write one.
     private mutating func successorsChanged(_ world: World, _ cluster: Cluster) {
         defer { successors = cluster.successors }
         guard let leader = cluster.leader, successors.isLed(by: leader.name), let writer = cluster.successors.leader,
@@ -201,7 +204,7 @@ struct Checks {
         world.violate(.keys, "\(writer) replaces the successors of \(leader.name), which holds the leader key")
     }
 
-    /// An operator who switches synchronous replication off gives up its promise, even while the sync key remains.
+    /// Disabling synchronous replication ends its durability guarantee, even while the sync key remains.
     private mutating func modeChanged(_ world: World, _ cluster: Cluster) {
         world.fleet.advance(to: world.now)
         if world.standbyCluster != nil { syncBeforeDemotion = cluster.sync.version }
@@ -210,9 +213,9 @@ struct Checks {
 
     private func isPromised(_ world: World, _ sync: SyncState, _ configuration: StoredConfiguration?) {
         let mode = configuration?.values["synchronous_mode"]
-        // A standby cluster acknowledges no commits, and the other site's data are right.
+        // A standby cluster acknowledges no commits, and the other site's data is authoritative.
         let isOn = mode != nil && mode != false && mode != .null && world.standbyCluster == nil
-        // A former primary that could not be stopped goes on writing; only the next primary's commits count.
+        // A former primary that could not be stopped keeps writing, so only the next primary's commits are guaranteed.
         let isOutdated = sync.version != nil && sync.version == syncBeforeDemotion
         world.fleet.isPromising = !sync.isEmpty && isOn && !isOutdated
         if !world.fleet.isPromising { world.fleet.forgetPromises() }
@@ -249,14 +252,15 @@ struct Checks {
         if !stands { manualFailover?.until = world.now + .seconds(300) }
     }
 
-    // MARK: decisions
+    // MARK: Decisions
 
     func decided(_ world: World, _ life: Incarnation, _ verdict: Verdict, _ turn: Turn) {
         if case .act(.takeOver, _) = verdict.decision { boundedLoss(world, life, turn.observation) }
         pause(world, verdict, turn)
     }
 
-    /// Invariant 10: an asynchronous standby that takes over early lacks no more than an elected one may.
+    /// Invariant 10: an asynchronous replica that takes over early is no further behind than an elected one is allowed
+    /// to be.
     private func boundedLoss(_ world: World, _ life: Incarnation, _ seen: Observation) {
         guard !seen.settings.isSynchronous, seen.settings.sealsAlways, case .cluster(let cluster) = seen.store,
             let reported = cluster.status.position, let wal = world.fleet[ServerID(life.member)].files?.log,
@@ -265,7 +269,7 @@ struct Checks {
         world.violate(.boundedLoss, "\(seen.me) takes over at \(wal.end), and the leader has reported \(reported)")
     }
 
-    /// Invariant 5: no promotion, demotion or start in maintenance mode without an operator's order.
+    /// Invariant 5: in maintenance mode, no promotion, demotion or start happens without an operator's request.
     private func pause(_ world: World, _ verdict: Verdict, _ turn: Turn) {
         guard turn.observation.settings.isPaused, case .act(.begin(let job), _) = verdict.decision else { return }
         let request: FailoverRequest? =
@@ -277,8 +281,9 @@ struct Checks {
             // Neither a promotion without the leader lock nor a suspended server is a primary that serves clients.
             case .demote(.offline): turn.observation.hasPromotionRequest == true && !turn.observation.server.isPrimary
             case .demote(.immediate), .demote(.immediateWithoutKey): turn.observation.suspendedSince != nil
-            // These belong to an order: a switchover ends with the old primary as a standby, rewound if need be (HA-032), a
-            // reinit with a copy that runs, and demote-cluster with a standby leader.
+            // These jobs are part of an operator's request. A switchover ends with the old primary as a replica,
+            // rewound if necessary (HA-032). A reinitialization ends with a running replica, and demote-cluster with a
+            // standby leader.
             case .start(.standbyLeader): turn.memory.role == .demoted
             case .start(.standby): turn.memory.role == .demoted || turn.memory.unfinishedCopy != nil
             case .rewind: turn.memory.role == .demoted
@@ -292,8 +297,8 @@ struct Checks {
 
     mutating func agentPromotes(_ world: World, _ life: Incarnation) { orders[life.member] = world.now }
 
-    /// Part of invariant 1: an agent holds its primary because another member may lead, so it must not release it without a
-    /// lease.
+    /// Part of invariant 1: an agent suspends its primary because another member might be the leader, so it must not
+    /// resume it without a lease.
     func agentLetsGoOn(_ world: World, _ life: Incarnation) {
         let member = world.members[life.member]
         guard world.fleet.acceptsWrites(on: ServerID(life.member)), !life.isPaused,
@@ -302,7 +307,7 @@ struct Checks {
         world.violate(.oneWriter, "\(member.name) lets its primary go on without the leader key")
     }
 
-    // MARK: healing
+    // MARK: Recovery after the faults
 
     mutating func healed(_ world: World) {
         healedAt = world.now
@@ -331,13 +336,13 @@ struct Checks {
         }
     }
 
-    /// Invariant 4: the cluster has healed at the end.
+    /// Invariant 4: the cluster is healthy at the end.
     func atTheEnd(_ world: World) {
         guard convergedAt == nil, let problem = Self.problem(world) else { return }
         world.violate(.healing, problem)
     }
 
-    /// The leader has to be a primary or, in a standby cluster, stream from the other site.
+    /// The leader must be a primary or, in a standby cluster, must stream from the other site.
     private static func problem(with leader: ServerID, called name: MemberName, _ world: World) -> String? {
         guard let source = world.standbyCluster else {
             guard world.fleet.acceptsWrites(on: leader) else { return "\(name) leads, but accepts no writes" }
@@ -351,8 +356,8 @@ struct Checks {
             ? nil : "\(name) leads a standby cluster, and does not stream from the other site"
     }
 
-    /// The member has WAL that the leader of the standby cluster lacks, and an archive can't be compared with: the member waits
-    /// until the operator decides which data count.
+    /// Returns whether the member has WAL that the standby leader lacks while the source is an archive, with which no
+    /// comparison is possible. The member then waits until the operator decides which data to keep.
     private static func isBesideTheArchive(_ member: SimulatedMember, _ leader: ServerID, _ world: World) -> Bool {
         guard world.standbyCluster?.hasServer == false, let theirs = world.fleet[leader].files?.log,
             let own = world.fleet[ServerID(member.index)].files?.log
@@ -360,7 +365,7 @@ struct Checks {
         return !own.isBeginning(of: theirs)
     }
 
-    /// Nil when one member leads and all others follow; otherwise what is missing.
+    /// Returns why the cluster is unhealthy, or nil if there is a leader and all other members replicate from it.
     static func problem(_ world: World) -> String? {
         world.fleet.advance(to: world.now)
         guard let leader = world.store.cluster.leader?.name, let primary = world.fleet.server(named: leader) else {

@@ -4,21 +4,21 @@ import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// Judged only while nothing else goes wrong: a leader that stands still or is cut off may lose its key to another member.
-/// Nor is it judged when the key expires before the leader's next turn because the store has not heard from it for long,
-/// or when its timeline is older than the cluster's before it became a standby cluster, and there is no other site with
-/// the newer one.
+/// The invariant is checked only in the absence of other faults, because a frozen or isolated leader can lose its lock
+/// to another member. It is also skipped if the lock expires before the leader's next HA cycle because it has not been
+/// renewed for a long time, or if the leader's timeline is older than the cluster's was before it became a standby
+/// cluster and no other site has the newer one.
 struct ClusterPromotion {
     private var isStandbyCluster = false
     private var leads: (name: MemberName, since: Moment)?
-    /// The standby leader that has to become the primary.
+    /// The standby leader that must become the primary.
     private var expected: (member: Int, since: Moment)?
 
-    /// A member that has led for so long knows that it leads.
+    /// After this time, a member is certain to have noticed that it is the leader.
     private static let settled: Duration = .seconds(15)
-    /// The longest `loop_wait` that a plan draws.
+    /// The longest `loop_wait` that a generated plan uses.
     private static let turn: Duration = .seconds(10)
-    /// Time for some turns and the longest promotion, counted from the end of a long replay.
+    /// The time allowed for a few HA cycles and the longest promotion, measured from the end of a long replay.
     private static let patience: Duration = .seconds(60)
 
     var leaderSince: Moment? { leads?.since }
@@ -33,13 +33,13 @@ struct ClusterPromotion {
         expected = nil
         guard was, !isStandbyCluster, let leads, world.now - leads.since > Self.settled,
             let member = world.members.first(where: { $0.name == leads.name }), isUndisturbed(member, world),
-            // After a reboot the agent has no lease, and lets the lock in its name expire.
+            // After a reboot the agent has no lease, and it lets the lock in its name expire.
             member.life?.lease != Lease.none, keepsKeyUntilNextTurn(world), !isBehindHistory(member, world)
         else { return }
         expected = (member.index, world.now)
     }
 
-    /// Returns the violation; nil when there is none.
+    /// Returns a description of the violation, if there is one.
     mutating func look(_ world: World) -> String? {
         guard let (index, since) = expected else { return nil }
         let member = world.members[index]

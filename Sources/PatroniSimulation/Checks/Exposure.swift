@@ -1,20 +1,20 @@
-// Finds a primary beside another one that its agent could have stopped.
+// Finds primaries that keep accepting writes without a lease although their agent could have stopped them.
 
 import PatroniHA
 import PatroniSupport
 
-/// Without a fencer two servers may accept writes for a while when an agent, a server or a disk stands still. When none
-/// does, an agent stops a primary that must not lead.
+/// Without a fencer, two servers can accept writes for a while if an agent, a server or a disk is frozen. Otherwise an
+/// agent must stop a primary that has no lease.
 struct Exposure {
-    /// By member: since when its server has accepted writes without a lease, although its agent could stop it.
+    /// For each member, when its server started accepting writes without a lease while its agent could stop it.
     private var since: [Moment?]
 
-    /// More than a working agent needs: the limits of a hard stop and of the turn before it.
+    /// More time than a working agent needs: the timeouts of a forced stop and of the preceding HA cycle.
     static let patience: Duration = .seconds(20)
 
     init(members: Int) { since = Array(repeating: nil, count: members) }
 
-    /// The members that have had enough time to stop.
+    /// Returns the members that have had enough time to stop their primary.
     mutating func look(_ world: World) -> [Int] {
         var found: [Int] = []
         for index in since.indices {
@@ -29,7 +29,7 @@ struct Exposure {
         return found
     }
 
-    /// Whether a server that accepts writes does so without a lease, although its agent could stop it.
+    /// Returns whether the member has no valid lease and its agent is able to stop the server.
     private func isExposed(_ member: SimulatedMember, _ world: World) -> Bool {
         guard let life = member.life, !life.isDead, !life.isFrozen, !life.isPaused, !member.isDiskStalled
         else { return false }

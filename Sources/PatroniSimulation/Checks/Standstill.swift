@@ -1,18 +1,20 @@
-// Invariant 7: a leader whose PostgreSQL stands still gives way if another member could lead and nothing else is wrong.
+// Invariant 7: a leader whose PostgreSQL is frozen steps down if another member could take over and there is no other
+// fault.
 
 import PatroniClusterModel
 import PatroniPorts
 import PatroniSupport
 
-/// Such a leader endangers no data, but its cluster serves no writes.
+/// Such a leader does not endanger data, but its cluster accepts no writes.
 struct Standstill {
-    /// The leader whose PostgreSQL stands still, and since when.
+    /// The leader whose PostgreSQL is frozen, and when that was first observed.
     private var since: (member: Int, at: Moment)?
 
-    /// Added to the half `ttl` after which the rule gives way: time for a status query, a kill and some turns.
+    /// The time for a status query, a kill and a few HA cycles, in addition to the half `ttl` after which the leader
+    /// steps down.
     static let patience: Duration = .seconds(60)
 
-    /// The leader that has had enough time to give way.
+    /// Returns the leader if it has had enough time to step down.
     mutating func look(_ world: World) -> MemberName? {
         guard let member = world.members.first(where: { $0.reasonsOfServerToBeFrozen > 0 }),
             isStandstill(member, world), isElseWell(member, world), hasSuccessor(member, world)
@@ -33,7 +35,7 @@ struct Standstill {
         return server.isFrozen && server.phase == .primary && world.store.cluster.leader?.name == member.name
     }
 
-    /// Whether all members reach each other, and nothing else stands still.
+    /// Returns whether all members can reach each other and nothing else is frozen.
     private func isElseWell(_ leader: SimulatedMember, _ world: World) -> Bool {
         guard !world.storeTrouble.isTroubled, world.network.isSound else { return false }
         return world.members.allSatisfy { member in
@@ -49,7 +51,7 @@ struct Standstill {
         }
     }
 
-    /// Whether another member may lead, and lacks no more of the leader's WAL than the operator allows.
+    /// Returns whether another member is eligible for promotion and is within the allowed replication lag.
     private func hasSuccessor(_ leader: SimulatedMember, _ world: World) -> Bool {
         let cluster = world.store.cluster
         guard let last = world.fleet[ServerID(leader.index)].files?.log else { return false }

@@ -1,6 +1,6 @@
-// A broken invariant.
+// The invariants and their violations.
 
-/// The invariants, with the numbers of docs/simulator.md.
+/// The invariants, numbered as in docs/simulator.md.
 enum Invariant: Int, CaseIterable {
     case oneWriter = 1
     case noLostCommits

@@ -1,14 +1,15 @@
-// Configurations of simulated members, read once and shared by all histories with the same settings.
+// Caches the configurations of simulated members across all histories with the same settings.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 import SystemPackage
 
-/// Reading and checking a configuration costs more than a minute of simulated time.
+/// Parsing and validating a configuration takes longer than simulating a minute.
 final class Blueprints {
     private var keepers: [String: ConfigurationKeeper] = [:]
-    /// By content: the configurations of members' files alone. Few of them differ.
+    /// The members' local configurations without dynamic settings, keyed by content. There are only a few distinct
+    /// ones.
     private var files: [String: EffectiveConfiguration] = [:]
     private let loader = ConfigurationLoader(path: nil, environment: [:])
     private let place = ProcessPlace(home: "/nowhere", workingDirectory: "/nowhere")
@@ -31,7 +32,7 @@ final class Blueprints {
         ]
     }
 
-    /// `copy`: the copy of the dynamic configuration beside the data.
+    /// `copy` is the copy of the dynamic configuration in the data directory.
     func keeper(_ plan: HistoryPlan, _ member: Int, tags: JSONObject, copy: JSONObject?) -> ConfigurationKeeper? {
         let key = "\(member) \(plan.dynamic.text()) \(tags.text()) \(copy?.text() ?? "")"
         if let known = keepers[key] { return known }

@@ -1,9 +1,10 @@
-// The events of a history in order of time: a heap. Of two events at the same moment the one planned first comes first.
+// A binary heap of a history's events, ordered by time. Simultaneous events run in the order in which they were
+// scheduled.
 
 import PatroniSupport
 
 struct EventQueue {
-    /// The heap moves only these numbers; the actions stay in place.
+    /// A heap entry. Only these numbers are moved, and the actions stay in their slots.
     private struct Event {
         var at: Moment
         var number: Int

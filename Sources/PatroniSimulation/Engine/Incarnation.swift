@@ -1,51 +1,51 @@
-// One run of one member's agent, from its start to its crash or end.
+// One run of a member's agent, from its start to its crash or exit.
 
 import PatroniHA
 import PatroniLoop
 import PatroniPorts
 import PatroniSupport
 
-/// Lives are numbered through a history; a restarted agent is another life of the same member.
+/// Incarnations are numbered throughout a history, and a restarted agent is a new incarnation of the same member.
 ///
-/// An agent progresses only through its ports and timers: every wait is a ``Ticket``. A frozen life's tickets are answered
-/// when it thaws. A dead life's tickets are all given up at once, and it ends as a ghost: its actions have no effect, and its
-/// clock runs ahead, so that nothing of it stays in memory.
+/// An agent makes progress only through its ports and timers, and every wait is a ``Ticket``. The tickets of a frozen
+/// incarnation are completed when it thaws. Those of a dead one are all abandoned at once. Its tasks then run to
+/// completion without any effect and with a fast-forwarded clock, so that their memory is released.
 final class Incarnation {
     let number: Int
     let member: Int
     private(set) var agent: Agent?
     var isDead = false
     var isFrozen = false
-    /// Deliveries that wait for the thaw.
+    /// The deliveries that are deferred until the incarnation thaws.
     private var held: [() -> Void] = []
     private var tickets = TicketBox()
-    /// The time that a dead agent sees.
+    /// The current time as seen by a dead agent.
     var ghostNow = Moment(nanoseconds: 0)
     var ghostSteps = 0
     let exits: AsyncStream<Void>
     let exited: AsyncStream<Void>.Continuation
-    /// The store's server that this agent uses.
+    /// The DCS server that this agent uses.
     var link: StoreLink
-    /// The agent's watch of the store.
+    /// The agent's watch on the DCS.
     var stream = SimulatedStream()
-    /// The timings that its store's client uses.
+    /// The timings that the agent's DCS client uses.
     var timings = StoreTimings()
-    /// Closed when the life ends, so that its tasks end.
+    /// The DCS client. It is closed when the incarnation dies, so that its tasks end.
     private var store: (any ConfigurationStore)?
-    /// The lease that the agent believes to hold, on its own clock.
+    /// The lease that the agent considers valid, on its own clock.
     var lease = Lease.none
-    /// Whether the agent last knew the cluster in maintenance mode.
+    /// Whether the agent last observed the cluster in maintenance mode.
     var isPaused = false
-    /// When the agent decided for the first time, and so knew whether a server was running.
+    /// The time of the agent's first decision, by which it had determined whether a server was running.
     var firstDecision: Moment?
-    /// The operator is stopping the agent.
+    /// Whether the operator is stopping the agent.
     var isAskedToEnd = false
-    /// The agent has set `synchronous_standby_names`, or read a running server's. Until then a start writes the operator's
-    /// own value.
+    /// Whether the agent has set `synchronous_standby_names` or read it from a running server. Until then, a start
+    /// writes the operator's configured value.
     var knowsNames = false
-    /// This agent has started PostgreSQL; otherwise it found it running.
+    /// Whether this agent started PostgreSQL, as opposed to finding it running.
     var hasStartedServer = false
-    /// The number of operators' requests that this agent is carrying out.
+    /// The number of operator requests that this agent is executing.
     var operatorJobs = 0
 
     init(number: Int, member: Int) {
@@ -59,16 +59,16 @@ final class Incarnation {
     func use(_ store: any ConfigurationStore) { self.store = store }
     func forget() { (agent, store) = (nil, nil) }
 
-    // MARK: tickets
+    // MARK: Tickets
 
     func newNumber() -> Int { tickets.newNumber() }
 
     func issue(_ number: Int, _ ticket: any GivenUp) { tickets.put(ticket, number) }
 
-    /// Nil when the ticket has been answered or given up already.
+    /// Removes and returns a ticket, or returns nil if it was already completed or abandoned.
     func redeem(_ number: Int) -> (any GivenUp)? { tickets.take(number) }
 
-    /// Runs the action now, or at the thaw.
+    /// Runs the action immediately, or when a frozen incarnation thaws.
     func deliver(_ action: @escaping () -> Void) {
         if isFrozen { held.append(action) } else { action() }
     }
@@ -80,7 +80,7 @@ final class Incarnation {
         for action in waiting { action() }
     }
 
-    /// Ends every wait without an answer.
+    /// Marks the incarnation as dead and abandons all of its waits.
     func die(at now: Moment) {
         isDead = true
         isFrozen = false
@@ -92,12 +92,12 @@ final class Incarnation {
     }
 }
 
-/// A wait that can end without an answer.
+/// A wait that can be ended without a result.
 protocol GivenUp {
     func giveUp()
 }
 
-/// Open tickets. A closed ticket's place is reused, but numbers always grow, so that a late answer never reaches another
+/// The open tickets. Slots are reused, but ticket numbers always increase, so that a late result never reaches another
 /// ticket.
 private struct TicketBox {
     private var places: [(number: Int, ticket: (any GivenUp)?)] = []
@@ -125,7 +125,7 @@ private struct TicketBox {
         return ticket
     }
 
-    /// In the order in which they were issued.
+    /// Removes and returns all tickets in the order in which they were issued.
     mutating func takeAll() -> [any GivenUp] {
         let open = places.sorted { $0.number < $1.number }
         for place in places.indices { _ = take(places[place].number) }
@@ -133,17 +133,17 @@ private struct TicketBox {
     }
 }
 
-/// An alarm that rings unless it is cancelled.
+/// An alarm that fires unless it is cancelled.
 struct SimulatedAlarm: GivenUp {
     let ring: @Sendable () -> Void
 
     func giveUp() { ring() }
 }
 
-/// One wait of an agent.
+/// One suspended wait of an agent.
 struct Ticket<Value: Sendable>: GivenUp {
     let continuation: UnsafeContinuation<Value, Never>
-    /// The answer for a dead agent.
+    /// The result that a dead agent receives.
     let otherwise: Value
 
     func giveUp() { continuation.resume(returning: otherwise) }

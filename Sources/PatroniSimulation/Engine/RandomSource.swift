@@ -1,11 +1,12 @@
-// Repeatable randomness: one seed, one sequence.
+// A deterministic random number generator: each seed yields one sequence.
 
 import PatroniSupport
 
 /// SplitMix64: small, fast, and good enough to choose faults.
 struct RandomSource: RandomNumberGenerator {
     private var state: UInt64
-    /// All durations are typical ones, so that two runs of a scenario differ only where decisions differ.
+    /// If true, every draw returns a typical value, so that two runs of a scenario differ only where their decisions
+    /// differ.
     var isSteady = false
 
     init(seed: UInt64) { state = seed }
@@ -18,7 +19,7 @@ struct RandomSource: RandomNumberGenerator {
         return mixed ^ (mixed >> 31)
     }
 
-    /// An independent sequence: drawing more numbers from it doesn't change this one.
+    /// Returns an independent generator. Drawing from it does not affect this one.
     mutating func fork() -> RandomSource {
         var other = RandomSource(seed: next())
         other.isSteady = isSteady

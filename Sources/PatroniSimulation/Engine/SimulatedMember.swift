@@ -1,4 +1,4 @@
-// A simulated member: the state that outlives its agent.
+// The state of a simulated member that outlives its agent.
 
 import PatroniClusterModel
 import PatroniHA
@@ -6,64 +6,64 @@ import PatroniSupport
 
 struct SimulatedMember {
     let index: Int
-    /// The member whose configuration file this host has: another one on a clone.
+    /// The index of the member whose configuration file this host has. It differs from `index` on a clone.
     var configuredAs: Int
     var name: MemberName { Self.name(configuredAs) }
     let isSpare: Bool
-    /// How often the host has been rebooted.
+    /// The number of times that the host has been rebooted.
     var boots = 0
-    /// Members of another cluster answer this member's requests to its peers.
+    /// Whether this member's requests to its peers reach members of another cluster.
     var reachesOtherCluster = false
     var clock: MemberClock
     var tags: JSONObject
-    /// The copy of the dynamic configuration beside the data.
+    /// The copy of the dynamic configuration in the data directory.
     var rememberedConfiguration: JSONObject?
-    /// The promise not to follow an old leader, stored beside the data.
+    /// The promise not to follow an old leader, as stored in the data directory.
     var seal: Seal?
-    /// Whether the cluster has had other members, stored beside the data.
+    /// Whether the cluster has had other members, as stored in the data directory.
     var hasHadOthers = false
-    /// The lease that its last agent wrote down for the next one.
+    /// The lease that the previous agent persisted for the next one.
     var leaseNote: LeaseNote?
-    /// Faults by which PostgreSQL refuses the agent's login.
+    /// The number of active faults that make PostgreSQL reject the agent's credentials.
     var reasonsToRefuse = 0
-    /// The time that replay takes before the next promotion is complete.
+    /// How long WAL replay takes before the next promotion completes.
     var replayTakes: Duration = .zero
-    /// When the replay of the current promotion ends.
+    /// When the replay of the current promotion finishes.
     var replayEnds: Moment?
     /// The running agent.
     var life: Incarnation?
     /// False after the operator has stopped the agent.
     var isWanted = true
-    // Faults overlap, so they are counted.
+    // Faults can overlap, so they are counted.
     var reasonsToBeDown = 0
     var reasonsToBeFrozen = 0
     var reasonsOfServerToBeFrozen = 0
-    /// Those faults that stop only the server's processes, and how many of them have ended because the processes were
-    /// killed.
+    /// The number of faults that freeze only the server's processes. `killedWhileFrozen` counts those that ended
+    /// because the processes were killed.
     var reasonsOfProcessesToBeFrozen = 0
     var killedWhileFrozen = 0
     var reasonsOfDiskToStall = 0
-    /// PostgreSQL has been killed, but its processes still wait for the disk.
+    /// Whether PostgreSQL has been killed while its processes are still blocked on the disk.
     var isPutDown = false
     /// The fencer's deadline.
     var safeUntil: Moment?
-    /// The deadline was lifted in maintenance mode, and neither a new lease nor the fencer has come since.
+    /// Whether the fencer's deadline was lifted in maintenance mode, with neither a new lease nor a fencing since.
     var isSpared = false
-    /// The agent holds its PostgreSQL: the processes are stopped.
+    /// Whether the agent has suspended the PostgreSQL processes.
     var isHeld = false
-    /// When the agent will hold its PostgreSQL, as the fencer knows.
+    /// When the agent is due to suspend PostgreSQL, as reported to the fencer.
     var heldFrom: Moment?
-    /// A mutation: the postmaster has ended, but its sessions have not.
+    /// Whether the fencer has killed the postmaster but not its sessions. Only a mutation causes this.
     var isHalfStruck = false
-    /// Whether its last agent knew of maintenance mode.
+    /// Whether the member's last agent had observed maintenance mode.
     var wasPaused = false
-    /// The number of the copy program that works in its data directory.
+    /// The ID of the base backup that is running in the data directory.
     var copy: Int?
-    /// The life that started the copy program.
+    /// The incarnation that started the base backup.
     var copier: Int?
     var lastRule = ""
 
-    /// The disk stands still: operations on it never end.
+    /// Whether the disk is stalled, so that operations on it do not complete.
     var isDiskStalled: Bool { reasonsOfDiskToStall > 0 }
 
     init(_ index: Int, _ plan: HistoryPlan.MemberPlan) {
@@ -78,11 +78,12 @@ struct SimulatedMember {
     private static let names: [MemberName] = ["alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta"]
 }
 
-/// A member's clocks in relation to the world's.
+/// A member's clocks relative to the simulation's global time.
 struct MemberClock {
-    /// Parts per million by which the clock runs too fast.
+    /// How fast the clock runs ahead, in parts per million.
     var drift: Int64 = 0
-    /// A monotonic clock starts with its machine, so the members' clocks are unrelated.
+    /// The initial value of the monotonic clock. Such a clock starts when its host boots, so the members' clocks are
+    /// unrelated.
     var origin: Int64 = 0
     var wallOffset: Duration = .zero
 
@@ -93,9 +94,9 @@ struct MemberClock {
         return Moment(nanoseconds: origin + passed + passed * drift / 1_000_000)
     }
 
-    /// The first moment of the world at which this clock shows `moment` or more.
+    /// Returns the earliest global time at which this clock shows at least `moment`.
     func global(_ moment: Moment) -> Moment {
-        // Limited, because no history lasts longer than a day.
+        // Cap the value, because no history lasts longer than a day.
         let wanted = min(moment.nanoseconds &- origin, 100_000_000_000_000)
         var passed = wanted
         while drift != 0, abs(wanted - (passed + passed * drift / 1_000_000)) > 1 {

@@ -1,4 +1,4 @@
-// Counts of what the histories contained, to judge whether they tested enough.
+// Counts what happened in the histories, as a measure of their coverage.
 
 struct Statistics {
     var histories = 0
@@ -13,7 +13,7 @@ struct Statistics {
     var fencings = 0
     var promotions = 0
     var hash: UInt64 = 0
-    /// The longest time from the end of all faults until one member led and all others followed.
+    /// The longest time from the end of all faults until the cluster had a leader that all other members followed.
     var longestHealing: Duration = .zero
 
     mutating func add(_ other: Statistics) {

@@ -1,8 +1,8 @@
-// A history's events, as one number to compare and, on demand, as a story to read.
+// Records a history's events as a hash for comparing runs and, on request, as a readable log.
 
 import PatroniSupport
 
-/// The subject of a line of the story.
+/// The source of a trace line.
 enum Actor: Hashable {
     case member(Int)
     case store
@@ -22,14 +22,14 @@ enum Actor: Hashable {
 }
 
 struct Trace {
-    /// Equal for every run of the same seed.
+    /// The hash of all events. It is the same for every run of a seed.
     private(set) var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-    /// Nil: there is no reader, so no text is made.
+    /// Receives the readable log. If nil, no text is generated.
     var tell: ((Moment, Actor, String) -> Void)?
 
     private mutating func mix(_ value: UInt64) { hash = (hash ^ value) &* 0x0000_0100_0000_01B3 &+ (hash >> 29) }
 
-    /// Notes an event that belongs to the history, and so to its hash.
+    /// Adds an event to the hash.
     mutating func note(_ at: Moment, _ actor: Actor, _ what: StaticString, _ value: Int = 0) {
         mix(UInt64(bitPattern: at.nanoseconds) &+ actor.number)
         mix(UInt64(UInt(bitPattern: value)))
@@ -43,7 +43,7 @@ struct Trace {
         mix(bytes)
     }
 
-    /// Adds a line for readers; the hash doesn't depend on it.
+    /// Adds a line to the readable log. It does not affect the hash.
     func say(_ at: Moment, _ actor: Actor, _ text: @autoclosure () -> String) {
         if let tell { tell(at, actor, text()) }
     }

@@ -1,4 +1,4 @@
-// Agents are started, crash, and end.
+// Starts, crashes and stops simulated agents.
 
 import Logging
 import PatroniClusterModel
@@ -49,7 +49,7 @@ extension World {
         }
     }
 
-    /// An agent has ended by itself.
+    /// Handles an agent that has exited by itself.
     private func ended(_ number: Int, _ end: AgentExit) {
         let life = lives[number]
         guard !life.isDead else { return }
@@ -58,14 +58,14 @@ extension World {
         if case .halted = end { statistics.halts += 1 }
         life.die(at: localTime(of: life))
         members[life.member].life = nil
-        // The service manager starts it again; after an operator's stop the agent waits for the operator.
+        // The service manager restarts the agent, unless the operator has stopped it.
         switch end {
         case .halted: after(.seconds(20)) { self.startAgent(life.member) }
         case .requested: after(.milliseconds(100)) { self.startAgent(life.member) }
         }
     }
 
-    /// SIGKILL: the programs that the agent has started go on, and nothing it sends is received any more.
+    /// Simulates SIGKILL. The agent's child processes keep running, and nothing that it sends is received any more.
     func kill(_ life: Incarnation) {
         guard !life.isDead else { return }
         trace.note(now, .member(life.member), "agent dies")
@@ -77,7 +77,7 @@ extension World {
 
     private func localTime(of life: Incarnation) -> Moment { members[life.member].clock.local(now) }
 
-    /// The operator stops the agent, as systemd does.
+    /// Stops the agent gracefully, as systemd does.
     func stopAgent(_ index: Int, startAfter delay: Duration) {
         members[index].isWanted = false
         members[index].life?.isAskedToEnd = true
@@ -102,7 +102,7 @@ extension World {
     }()
 }
 
-/// The agent's own log messages, as lines of the story.
+/// Forwards the agent's log messages to the trace.
 struct StoryLog: LogHandler {
     let world: World
     let member: Int

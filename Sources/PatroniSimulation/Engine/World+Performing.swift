@@ -1,4 +1,4 @@
-// A world without agents, for tests of a single port.
+// Runs a simulation without agents, for tests of a single port.
 
 import CSimulation
 import PatroniDCSCore
@@ -7,7 +7,7 @@ import PatroniSupport
 import Synchronization
 
 extension World {
-    /// Opens a store's client for a member; an earlier client of the same member dies without closing its session.
+    /// Opens a DCS client for a member. An earlier client of the same member dies without closing its session.
     func openStore(_ member: Int, ttl: Duration, loopWait: Duration) -> PathStore {
         if let earlier = members[member].life { earlier.die(at: now) }
         let life = Incarnation(number: lives.count, member: member)
@@ -26,8 +26,8 @@ extension World {
         return store
     }
 
-    /// Runs `work` on the calling thread, together with all events until it ends. Nil: it waits for an event that never
-    /// comes.
+    /// Runs `work` on the calling thread and processes events until it finishes. Returns nil if it waits for an event
+    /// that never occurs.
     func perform<Value: Sendable>(_ work: @escaping @Sendable () async -> Value) -> Value? {
         csimulation_enter()
         defer { csimulation_leave() }
@@ -41,7 +41,7 @@ extension World {
         return outcome.value.withLock { $0 }
     }
 
-    /// Lets time pass.
+    /// Advances the simulation by `time`.
     func pass(_ time: Duration) {
         csimulation_enter()
         defer { csimulation_leave() }

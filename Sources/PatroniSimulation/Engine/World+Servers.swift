@@ -1,10 +1,10 @@
-// Events of PostgreSQL that its agent doesn't cause, and how long operations take.
+// PostgreSQL events that the agent does not cause, and the durations of PostgreSQL operations.
 
 import PatroniClusterModel
 
 extension World {
     func startTime(afterCrash isCrashed: Bool) -> Duration {
-        // One crash recovery in ten takes long.
+        // One crash recovery in ten takes a long time.
         if isCrashed, chance.chance(10) { return chance.duration(.seconds(10)...(.seconds(60))) }
         return chance.duration(.milliseconds(100)...(isCrashed ? .seconds(4) : .seconds(1)))
     }
@@ -19,9 +19,9 @@ extension World {
             ? chance.duration(.seconds(2)...(.seconds(15))) : chance.duration(.milliseconds(30)...(.milliseconds(500)))
     }
 
-    // MARK: ends
+    // MARK: Termination
 
-    /// The postmaster ends at once; its agent notices.
+    /// Terminates the postmaster immediately and notifies its agent.
     func killServer(_ member: Int) {
         guard fleet[ServerID(member)].hasPostmaster else { return }
         fleet.kill(ServerID(member), at: now)
@@ -31,7 +31,8 @@ extension World {
         sawExit(member)
     }
 
-    /// SIGKILL. Processes that wait for a disk end only when it answers, but execute no further instruction.
+    /// Simulates SIGKILL. Processes that are blocked on the disk exit only when it responds, but they execute no
+    /// further instruction.
     func putDown(_ member: Int) {
         if members[member].isDiskStalled { members[member].isPutDown = true } else { killServer(member) }
     }
@@ -43,9 +44,9 @@ extension World {
         }
     }
 
-    // MARK: copying
+    // MARK: Base backups
 
-    /// pg_basebackup is a separate program: it continues when the agent dies.
+    /// Starts a base backup and returns its ID. pg_basebackup is a separate process, so it continues if the agent dies.
     func beginCopy(_ member: Int, from source: ServerID) -> Int {
         statistics.copies += 1
         let number = statistics.copies
@@ -66,7 +67,7 @@ extension World {
         return number
     }
 
-    /// When pg_basebackup fails it removes what it has written, even if its agent is gone.
+    /// If pg_basebackup fails, it removes what it has written, even if its agent has died.
     private func copyFailed(_ member: Int) {
         if case .holds = fleet.directory(of: ServerID(member)) { return }
         try? fleet.removeData(on: ServerID(member), at: now)

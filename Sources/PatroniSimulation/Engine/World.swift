@@ -1,4 +1,4 @@
-// One history: the cluster's state and the events to come.
+// The state of one history: the simulated cluster and its scheduled events.
 
 import CSimulation
 import Logging
@@ -10,23 +10,23 @@ import PatroniPlatform
 import PatroniPorts
 import PatroniSupport
 
-/// Holds the cluster, its surroundings and the clock.
+/// Holds the cluster, its environment and the virtual clock.
 ///
-/// The only class that tasks share without the compiler's checks: all tasks of a history run on the thread that runs the
-/// history (the queue in CSimulation ensures that), so no two of them ever access it at once.
+/// This is the only class that tasks share without compiler checks. All tasks of a history run on one thread, which the
+/// queue in CSimulation ensures, so they never access it concurrently.
 final class World: @unchecked Sendable {
     let plan: HistoryPlan
     let blueprints: Blueprints
-    /// When the next session ends; nil: no alarm is set.
+    /// When the next DCS session expires, or nil if no alarm is set.
     var nextExpiry: Moment?
     private(set) var now = Moment(nanoseconds: 1_000_000_000_000)
     var events = EventQueue()
     var trace = Trace()
     var statistics = Statistics()
     var violation: Violation?
-    /// The history can end early: the rest of it would show nothing new.
+    /// Whether the history can end early because the rest of it would show nothing new.
     var isOver = false
-    /// Random delays of the network, of disks and of operators.
+    /// The source of random delays for the network, disks and operators.
     var chance: RandomSource
     var network: ModelNetwork
     var store: ModelStore
@@ -34,16 +34,17 @@ final class World: @unchecked Sendable {
     var members: [SimulatedMember]
     var lives: [Incarnation] = []
     var storeTrouble = StoreTrouble()
-    /// How many faults have begun and not ended.
+    /// The number of faults that have started and not ended.
     var activeFaults = 0
     var site = RemoteSite()
     var checks: Checks
-    /// Actions that run once, when the named event next happens.
+    /// Actions that run once, at the next occurrence of their event.
     var ambushes: [(on: Happening, action: () -> Void)] = []
     let begin: Moment
-    /// Dead agents that are about to end.
+    /// The suspended tasks of dead agents that are running to completion.
     private var ghosts: [UnsafeContinuation<Void, Never>] = []
-    /// By question: the replies to members' open questions. They are not Sendable, so a task takes only the number along.
+    /// The reply handlers of pending requests between members, by request ID. They are not Sendable, so tasks capture
+    /// only the ID.
     var questions: [Int: (PeerAnswer?) -> Void] = [:]
     var promises: [Int: (FailsafeReply.Answer) -> Void] = [:]
     var lastQuestion = 0
@@ -66,9 +67,9 @@ final class World: @unchecked Sendable {
         checks = Checks(members: plan.members.count)
     }
 
-    // MARK: running
+    // MARK: Running
 
-    /// Runs the history on the calling thread, and frees everything afterwards.
+    /// Runs the history on the calling thread and releases all resources afterwards.
     func run() {
         csimulation_enter()
         defer { csimulation_leave() }
@@ -89,7 +90,7 @@ final class World: @unchecked Sendable {
         statistics.hash = trace.hash
     }
 
-    /// Takes the next event and all its immediate effects; false: there is none until `end`.
+    /// Processes the next event and all of its immediate effects. Returns false if there is no event before `end`.
     func takeStep(by end: Moment) -> Bool {
         guard violation == nil, !isOver, let next = events.next, next <= end, let event = events.take() else {
             return false
@@ -126,19 +127,19 @@ final class World: @unchecked Sendable {
         trace.say(now, .world, "VIOLATION of invariant \(invariant.rawValue): \(explanation)")
     }
 
-    /// An event that an ambush can wait for has happened.
+    /// Schedules the triggers that are waiting for this event.
     func happened(_ what: Happening) {
         guard !ambushes.isEmpty else { return }
         let due = ambushes.filter { $0.on == what }
         guard !due.isEmpty else { return }
         ambushes.removeAll { $0.on == what }
-        // The ambush doesn't interrupt the agent's current step, but comes before the next one.
+        // A trigger does not interrupt the agent's current step, but it runs before the next one.
         for ambush in due { after(.zero, ambush.action) }
     }
 
-    // MARK: agents' waits
+    // MARK: Suspending agents
 
-    /// Waits for an answer. `begin` gets the number that ``answer(_:_:_:)`` has to name.
+    /// Suspends the agent until a result arrives. `begin` receives the ticket number to pass to ``complete(_:_:_:)``.
     func wait<Value: Sendable>(_ life: Incarnation, otherwise: Value, begin: (Int) -> Void) async -> Value {
         if life.isDead {
             await runOut(life)
@@ -151,7 +152,7 @@ final class World: @unchecked Sendable {
         }
     }
 
-    /// The same, but ends at once when the task is cancelled.
+    /// Like `wait`, but returns immediately if the task is cancelled.
     func waitUnlessCancelled<Value: Sendable>(_ life: Incarnation, otherwise: Value, begin: (Int) -> Void) async
         -> Value
     {
@@ -170,7 +171,7 @@ final class World: @unchecked Sendable {
         }
     }
 
-    /// Rings at `moment` unless the returned number is redeemed before.
+    /// Calls `ring` at `moment` unless the returned ticket is redeemed first.
     func setAlarm(_ life: Incarnation, at moment: Moment, _ ring: @escaping @Sendable () -> Void) -> Int {
         let number = life.newNumber()
         life.issue(number, SimulatedAlarm(ring: ring))
@@ -183,32 +184,32 @@ final class World: @unchecked Sendable {
         life.redeem(number)?.giveUp()
     }
 
-    /// Ends a wait, unless it has already ended.
+    /// Completes a wait with `value`, unless it has already ended.
     func answer<Value: Sendable>(_ life: Incarnation, _ number: Int, _ value: Value) {
         if life.isFrozen { return life.deliver { self.answer(life, number, value) } }
         guard let ticket = life.redeem(number) as? Ticket<Value> else { return }
         ticket.continuation.resume(returning: value)
     }
 
-    /// One step of a dead agent towards its end.
+    /// Lets a dead agent take one step toward its termination.
     func runOut(_ life: Incarnation) async {
         life.ghostSteps += 1
         if life.ghostSteps > 20_000 {
-            // It waits for an event that only a living agent would cause: it is left suspended.
+            // The agent is waiting for an event that only a live agent would cause, so leave it suspended.
             await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in }
         }
-        // Task.yield() would leave the thread, because it bypasses the executor's hook.
+        // Task.yield() would move to another thread, because it bypasses the executor hook.
         await withUnsafeContinuation { ghosts.append($0) }
     }
 
-    /// Suspends the agent until `moment` of the world, or until its task is cancelled.
+    /// Suspends the agent until the global time `moment`, or until its task is cancelled.
     func sleep(_ life: Incarnation, until moment: Moment) async {
         await waitUnlessCancelled(life, otherwise: ()) { number in
             at(moment) { self.answer(life, number, ()) }
         }
     }
 
-    /// Suspends the agent for `delay`; the rest of the world goes on.
+    /// Suspends the agent for `delay` while the rest of the simulation continues.
     func pass(_ life: Incarnation, _ delay: Duration) async {
         await wait(life, otherwise: ()) { number in
             after(delay) { self.answer(life, number, ()) }
@@ -216,7 +217,7 @@ final class World: @unchecked Sendable {
     }
 }
 
-/// An event that an ambush can wait for.
+/// An event that can trigger a fault.
 enum Happening: Hashable {
     case renewed(Int)
     case acquired(Int)
@@ -225,10 +226,10 @@ enum Happening: Hashable {
     case released(Int)
     case stopOrdered(Int)
     case syncWritten(Int)
-    /// A write of `/sync` with an additional name has arrived.
+    /// A write that adds a name to `/sync` has reached the DCS.
     case syncGrown(Int)
     case namesSet(Int)
-    /// Commits wait for fewer standbys than before, or for others.
+    /// Commits wait for fewer or different synchronous standbys than before.
     case namesLoosened(Int)
     case started(Int)
 }

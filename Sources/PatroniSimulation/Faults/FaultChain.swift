@@ -1,13 +1,13 @@
-// Faults that depend on each other: each starts after an effect of the one before.
+// Sequences of faults in which each one starts after an effect of the previous one.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Some mistakes do harm only when two or three faults come in one order, within moments that random faults hardly ever hit.
-/// A chain names members by their roles: 0 leads when the chain begins, 1 is the next to lead (a synchronous standby if there
-/// is one), 2 and more are the others.
+/// Some bugs cause harm only if two or three faults occur in a specific order, within time windows that random faults
+/// rarely hit. A chain refers to members by role: 0 is the leader when the chain starts, 1 is the next leader (a
+/// synchronous standby if there is one), and higher numbers are the other members.
 struct FaultChain {
-    /// Counted from the beginning of the history.
+    /// The start time, relative to the beginning of the history.
     var start: Duration
     var links: [Link]
 
@@ -18,9 +18,9 @@ struct FaultChain {
     }
 
     enum Wait {
-        /// This long after the previous link.
+        /// The fault starts this long after the previous link.
         case delay(Duration)
-        /// This long after the event happens.
+        /// The fault starts this long after the event.
         case until(Happening, Duration)
     }
 }
@@ -31,7 +31,7 @@ extension FaultChain.Link {
         self.init(wait: .delay(delay), fault: fault, lasts: span)
     }
 
-    /// The link with members in place of roles.
+    /// Returns the link with member indexes in place of roles.
     func cast(_ member: (Int) -> Int) -> Self {
         var link = self
         link.fault = fault.cast(member)
@@ -89,7 +89,7 @@ extension Happening {
 }
 
 extension FaultChain {
-    /// A chain that suits the settings; nil: this history has none.
+    /// Generates a chain that suits the settings, or returns nil if this history has none.
     static func draw(_ source: inout RandomSource, _ dynamic: JSONObject, busy: Duration) -> FaultChain? {
         guard source.chance(30) else { return nil }
         let isSynchronous = dynamic["synchronous_mode"] != nil
@@ -107,10 +107,10 @@ extension FaultChain {
     private static func drawAny(_ source: inout RandomSource) -> [Link] {
         switch source.below(3) {
         case 0:
-            // The primary's PostgreSQL stands still, and nothing else is wrong.
+            // The primary's PostgreSQL freezes, and there is no other fault.
             return [Link(.serverFreeze(0), for: source.duration(.seconds(60)...(.seconds(200))))]
         case 1:
-            // The next leader fails right after it has begun to lead.
+            // The next leader fails immediately after taking over.
             let moment: Happening = source.pick([.acquired(1), .promotionTold(1), .promoted(1)])
             return [
                 Link(silenced(&source, 0), for: source.duration(.seconds(20)...(.seconds(90)))),
@@ -122,7 +122,7 @@ extension FaultChain {
         }
     }
 
-    /// The primary crashes, comes back, and is silenced.
+    /// The primary crashes, restarts and then becomes unreachable.
     private static func drawReturn(_ source: inout RandomSource) -> [Link] {
         [
             Link(.serverCrash(0), for: .seconds(1)),
@@ -137,7 +137,8 @@ extension FaultChain {
         let gone: Fault = source.pick([.nodeCrash(1), .nodeCrash(1), .isolation(1)])
         switch source.below(4) {
         case 0:
-            // A synchronous standby is lost; the primary fails as soon as its commits no longer wait for it.
+            // A synchronous standby is lost, and the primary fails as soon as its commits no longer wait for that
+            // standby.
             return [
                 Link(gone, for: source.duration(.seconds(15)...(.seconds(60)))),
                 Link(wait: .until(.namesLoosened(0), .zero), fault: silenced(&source, 0), lasts: source.duration(long)),
@@ -155,7 +156,7 @@ extension FaultChain {
             ]
         case 2: return drawReturn(&source)
         default:
-            // The order that names a new synchronous standby takes effect long after that standby is gone again.
+            // The write that names a new synchronous standby takes effect long after that standby has failed too.
             return [
                 Link(.nodeCrash(1), for: source.duration(.seconds(60)...(.seconds(150)))),
                 Link(
@@ -169,18 +170,19 @@ extension FaultChain {
         }
     }
 
-    /// For clusters with sealed failover, whose standbys take over without waiting for the lease.
+    /// Generates a chain for clusters with sealed failover, whose replicas take over without waiting for the lease.
     static func drawSealing(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let long = source.duration(.seconds(30)...(.seconds(100)))
         let links =
             source.chance(50)
             ? [
-                // One standby is behind when the primary's machine dies.
+                // One replica is lagging when the primary's host fails.
                 Link(.oneWay(from: 0, to: source.pick([1, 2])), for: source.duration(.seconds(2)...(.seconds(8)))),
                 Link(.nodeCrash(0), after: source.duration(.milliseconds(200)...(.seconds(3))), for: long),
             ]
             : [
-                // The agent can't hold the primary's writes, and the primary is back just when the others have given it up.
+                // The agent cannot suspend the primary, and the primary becomes reachable again just as the other
+                // members declare it failed.
                 Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: long),
                 Link(
                     .isolation(0), after: source.duration(.zero...(.milliseconds(500))),
@@ -189,8 +191,8 @@ extension FaultChain {
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
 
-    /// The primary's messages arrive, but it receives none: it no longer relies on the promises made to it, and is cut off
-    /// just then.
+    /// The primary's messages arrive, but it receives none. It is isolated just when it stops relying on the replicas'
+    /// promises.
     static func drawUnheard(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let span = source.duration(.seconds(2)...(.seconds(8)))
         return FaultChain(
@@ -201,8 +203,8 @@ extension FaultChain {
             ])
     }
 
-    /// One of the store's servers answers for itself alone. While the other members hear the primary they don't take over,
-    /// whatever the store says, so often the primary is silenced as well.
+    /// One DCS server responds without a quorum. The other members do not take over while they receive the primary's
+    /// heartbeats, regardless of the DCS, so the primary is often cut off from them too.
     static func drawHungServer(_ source: inout RandomSource, busy: Duration) -> FaultChain {
         let (isLeaders, span) = (source.chance(80), source.duration(.seconds(40)...(.seconds(200))))
         let hang = Fault.hungStoreServer(ofLeader: isLeaders, led: source.chance(60))
@@ -213,8 +215,8 @@ extension FaultChain {
         return FaultChain(start: source.duration(.seconds(40)...busy), links: links)
     }
 
-    /// The store is down; the primary continues in failsafe mode with the other members' consent, and then the members lose
-    /// contact.
+    /// The DCS is down, the primary continues in failsafe mode with the other members' consent, and then the members
+    /// lose contact.
     private static func drawFailsafe(_ source: inout RandomSource) -> [Link] {
         let outage = source.duration(.seconds(20)...(.seconds(120)))
         let rest = max(.seconds(1), outage - .seconds(10))
@@ -231,7 +233,7 @@ extension FaultChain {
 }
 
 extension World {
-    /// The chain's roles are given to members at this moment.
+    /// Starts a chain. Its roles are assigned to members at this time.
     func begin(_ chain: FaultChain) {
         let leader = members.firstIndex { $0.name == store.cluster.leader?.name } ?? 0
         let others = members.indices.filter { $0 != leader && !members[$0].isSpare }

@@ -1,9 +1,9 @@
-// Faults and operators' commands as texts.
+// The textual descriptions of faults and operator commands.
 
 import PatroniSupport
 
 extension Fault {
-    /// The words that stories print and scenarios accept.
+    /// Returns the description that traces print and scenarios accept.
     func words(_ name: (Int) -> String) -> String {
         switch self {
         case .agentCrash(let member): "crash of \(name(member))'s agent"

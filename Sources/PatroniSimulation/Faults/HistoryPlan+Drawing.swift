@@ -1,4 +1,4 @@
-// Draws a history's plan from its seed.
+// Generates the plan of a history from its seed.
 
 import PatroniSupport
 
@@ -16,17 +16,17 @@ extension HistoryPlan {
         let busy = source.duration(isBrief ? .seconds(80)...(.seconds(200)) : .seconds(240)...(.seconds(420)))
         healed = busy + .seconds(isBrief ? 30 : 60)
         judged = healed + Self.healingBound + .seconds(source.below(240))
-        // A separate random source: the quiet time's length must not change what happens before.
+        // Use a separate random source, so that the length of the quiet period does not affect earlier events.
         var quiet = RandomSource(seed: seed &+ 0x9E37_79B9_7F4A_7C15)
         length = judged + quiet.duration(.seconds(60)...(.seconds(1080)))
-        // Effects that show only after a long silence are looked for in one history of five; the others end early, to
-        // leave time for more histories.
+        // Only one history in five runs long enough for effects that appear after a long quiet period. The others end
+        // early, to leave time for more histories.
         if quiet.chance(isBrief ? 97 : 80) { enough = quiet.duration(.seconds(30)...(.seconds(120))) }
         faults = []
         commands = []
         var chains = RandomSource(seed: seed &+ 0x3C6E_F372_FE94_F82B)
         startsTogether = chains.chance(25)
-        // A separate random source, so that older seeds keep their faults.
+        // Use a separate random source, so that older seeds keep their faults.
         var sealing = RandomSource(seed: seed &+ 0x6C62_272E_07BB_0142)
         if dynamic["synchronous_mode"] != nil, sealing.chance(40), theme != .sealing {
             dynamic["sealed_failover"] = false
@@ -60,8 +60,8 @@ extension HistoryPlan {
         }
     }
 
-    /// Drawn for every seventh history, from a separate random source. A client of that server notices the fault when
-    /// it writes, so often the application writes nothing.
+    /// Adds a hung DCS server to about one history in seven, from a separate random source. A client of that server
+    /// notices the fault when it writes, so the application is often idle.
     private mutating func drawHungServer(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x1F83_D9AB_FB41_BD6B)
         guard source.chance(15) else { return }
@@ -88,7 +88,7 @@ extension HistoryPlan {
         }
     }
 
-    /// Clocks drift by up to one part in a hundred, far more than real ones.
+    /// Clocks drift by up to 1%, which is far more than real ones do.
     private static func drawMember(_ source: inout RandomSource, _ index: Int) -> MemberPlan {
         var plan = MemberPlan()
         plan.clock.origin = Int64(source.below(1_000_000)) * 1_000_000_000

@@ -1,7 +1,8 @@
-// Conditions that look like faults while everything works: refused logins, and promotions with much WAL to replay.
+// Conditions that resemble failures although PostgreSQL is working: rejected logins, and promotions with a lot of WAL
+// to replay.
 
 extension HistoryPlan {
-    /// A separate random source, so that older seeds keep their other faults.
+    /// Uses a separate random source, so that older seeds keep their other faults.
     mutating func drawHardTimes(busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x1B87_3593_CC9E_2D51)
         func add(_ fault: Fault, atMost longest: Duration) {

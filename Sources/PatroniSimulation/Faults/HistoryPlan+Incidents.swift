@@ -39,7 +39,7 @@ extension HistoryPlan {
         return [Link(.reusedAddresses(0), for: source.duration(.seconds(20)...(.seconds(90))))]
     }
 
-    /// Between backup and restore the leader or the synchronous standby changes.
+    /// The leader or the synchronous standby changes between the backup and the restore.
     private static func drawRestore(_ source: inout RandomSource) -> [Link] {
         let restore = StoreRestore(
             isEmpty: source.chance(20),

@@ -1,16 +1,17 @@
-// Histories with two sites: when the cluster replicates from the other site, and when it is independent.
+// Generates histories with two sites, in which the cluster alternates between being a standby cluster and being
+// independent.
 
 import PatroniConfiguration
 import PatroniSupport
 
 extension HistoryPlan {
-    /// A separate random source: histories without another site stay as they are. No seed in OnceFailed.swift from before
-    /// this method has another site.
+    /// Uses a separate random source, so that histories without a second site are unaffected. No seed in
+    /// OnceFailed.swift that predates this method has a second site.
     mutating func drawSites(asked: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5A17_0BE4_71C3_D039)
         guard asked || source.chance(8) else { return }
         hasRemote = true
-        // In a standby cluster only pg_rewind brings a diverged member back: its data are never removed.
+        // In a standby cluster only pg_rewind can recover a diverged member, because its data is never removed.
         dynamic.apply(patch: ["postgresql": ["use_pg_rewind": true]])
         if mode == .standby { drawReplication(&source) }
         var isStandby = source.chance(60)

@@ -3,11 +3,11 @@
 import PatroniSupport
 
 extension HistoryPlan {
-    /// Brief histories below this seed stay as they are: some are among those that once failed.
+    /// Brief histories with lower seeds do not get this setting, because some of them are regression seeds.
     static let firstWithSuccessors: UInt64 = 10_000_000
 
-    /// Drawn for half of the histories, from a separate random source. Those that are synchronous get the setting, too, as
-    /// operators switch the mode.
+    /// Applies the setting to half of the histories, from a separate random source. Synchronous ones get it too,
+    /// because operators can switch the mode.
     mutating func drawSuccessors(asked: Bool, busy: Duration) {
         var source = RandomSource(seed: seed &+ 0x5BE0_CD19_137E_2179)
         guard asked || dynamic["sealed_failover"] == nil && source.chance(50) else { return }
@@ -24,7 +24,8 @@ extension HistoryPlan {
                 ["sealed_failover": true], ["sealed_failover": "always"], ["sealed_failover_silence": 2],
                 ["sealed_failover_silence": 8], ["synchronous_mode": true], ["synchronous_mode": false],
             ])
-            // Often just before the faults: leader and standbys then go by different settings.
+            // The change often comes just before the faults, so that the leader and the replicas use different
+            // settings.
             let near = chain.map { $0.start - source.duration(.zero...(.seconds(1))) }
             let at = source.chance(50) ? near : nil
             commands.append(PlannedCommand(command: .configure(change), at: at ?? source.duration(.seconds(40)...busy)))
@@ -34,7 +35,7 @@ extension HistoryPlan {
 }
 
 extension FaultChain {
-    /// Faults that strike while standbys give a silent leader up.
+    /// Generates faults that occur while the replicas are declaring an unresponsive leader failed.
     fileprivate static func drawSuccession(_ source: inout RandomSource, silence: Duration, busy: Duration)
         -> FaultChain
     {
@@ -42,34 +43,34 @@ extension FaultChain {
         let about = source.duration((silence - .seconds(1))...(silence + .milliseconds(1500)))
         let links: [Link] =
             switch source.below(6) {
-            // The primary is back just when the others have given it up.
+            // The primary becomes reachable again just as the other members declare it failed.
             case 0: [Link(source.pick([.isolation(0), .nodeFreeze(0), .peersCut(0)]), for: about)]
-            // The agent can't hold the writes, and no standby can see that PostgreSQL lives.
+            // The agent cannot suspend writes, and no replica can see that PostgreSQL is still running.
             case 1:
                 [
                     Link(source.pick([.agentFreeze(0), .agentCrash(0)]), for: source.pick([about, long])),
                     Link(.isolation(0), after: source.duration(.zero...silence), for: long),
                 ]
-            // The takeover is slow, and the primary's own write of the list is quicker.
+            // The takeover is slow, and the primary's own write of the list arrives first.
             case 2:
                 [
                     Link(.slowNetwork(1, source.duration(.milliseconds(100)...(.seconds(1)))), for: long),
                     Link(.isolation(0), for: about), Link(.peersCut(0), for: long),
                 ]
-            // The takeover arrives when another member has been elected.
+            // The takeover arrives after another member has been elected.
             case 3:
                 [
                     Link(.strayWrites(1, source.duration(.seconds(5)...(.seconds(30)))), for: long),
                     Link(.peersCut(2), for: silence + .seconds(5)), Link(.nodeCrash(0), after: silence, for: long),
                 ]
-            // The standbys fall behind, and then the primary's machine dies.
+            // The replicas fall behind, and then the primary's host fails.
             case 4:
                 [
                     Link(.serverFreeze(1), for: .seconds(25)),
                     Link(.serverFreeze(2), after: .seconds(5), for: .seconds(20)),
                     Link(.nodeCrash(0), after: source.duration(.seconds(15)...(.seconds(20))), for: long),
                 ]
-            // A successor falls silent while the store can't be told.
+            // A successor becomes unreachable while the leader cannot write to the DCS.
             default:
                 [
                     Link(.storeCut(0), for: source.duration(.seconds(2)...(.seconds(15)))),

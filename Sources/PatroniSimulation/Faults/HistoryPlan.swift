@@ -1,67 +1,68 @@
-// The plan that a seed stands for: the cluster, its settings, and all faults and commands.
+// The plan that a seed determines: the cluster, its settings, and all faults and operator commands.
 
 import PatroniHA
 import PatroniSupport
 
-/// Drawn from the seed before the history begins, so that it can be printed beforehand and shortened afterwards.
+/// The plan is generated before the history starts, so that it can be printed beforehand and minimized afterwards.
 struct HistoryPlan {
     struct MemberPlan {
         var clock = MemberClock()
         var tags = JSONObject()
-        /// A host that is powered off until it boots from a copy of another member's disk.
+        /// Whether the host is powered off until it boots from a copy of another member's disk.
         var isSpare = false
     }
 
     var seed: UInt64
     var mode: Mode
     var members: [MemberPlan]
-    /// `bootstrap.dcs`.
+    /// The initial dynamic configuration (`bootstrap.dcs`).
     var dynamic: JSONObject
-    /// A separate process kills the postmaster at the lease's safe deadline.
+    /// Whether a separate process kills the postmaster at the lease's safe deadline.
     var hasFencer: Bool
     var faults: [PlannedFault]
     var commands: [PlannedCommand]
     /// Faults that depend on each other.
     var chain: FaultChain?
-    /// Faults of the store's own servers that depend on each other.
+    /// Faults of the DCS servers that depend on each other.
     var storeChain: FaultChain?
     /// A cloned host, a reused address, a restored DCS or a restart with unreplayed WAL.
     var incident: FaultChain?
-    /// A clone keeps running after the original has lost the leader lock.
+    /// Whether a clone keeps running after the original has lost the leader lock.
     var keepsClone = false
-    /// The application writes nothing, so the leader has no new position for the store.
+    /// Whether the application writes nothing, so that the leader has no new LSN to publish.
     var isIdle = false
-    /// There is another site to replicate from.
+    /// Whether there is a second site to replicate from.
     var hasRemote = false
-    /// All durations are typical ones, without randomness.
+    /// Whether all durations are typical values instead of random ones.
     var isSteady = false
-    /// All agents start at the same moment.
+    /// Whether all agents start simultaneously.
     var startsTogether = false
-    /// From this moment on there are no faults.
+    /// The time from which there are no faults.
     var healed: Duration
-    /// From this moment on the cluster must be healthy.
+    /// The time from which the cluster must be healthy.
     var judged: Duration
-    /// The end of the history. Until then the cluster must stay healthy, as real ones are for most of their time.
+    /// The length of the history. The cluster must stay healthy until its end, as real clusters are most of the time.
     var length: Duration
-    /// The history ends early after the cluster has been healthy for so long; nil: it runs to its end.
+    /// The history ends early once the cluster has been healthy for this long. If nil, it runs to its full length.
     var enough: Duration?
-    /// The agents' rules; tests remove some of them.
+    /// The agents' decision rules. Tests remove some of them.
     var rules = Rules.tables
-    /// A deliberate mistake outside the rules.
+    /// A deliberate bug outside the rules.
     var spoil: Spoil?
 
     func end(from begin: Moment) -> Moment { begin + length }
 
-    /// How long a cluster may take to heal: a `ttl` until the last lease has ended, a long crash recovery, a copy of the
-    /// data or a rewind, and a few turns between them.
+    /// How long a cluster is allowed to take to recover: one `ttl` for the last lease to expire, a long crash recovery,
+    /// a base backup or a rewind, and a few HA cycles in between.
     static let healingBound: Duration = .seconds(240)
 }
 
-/// The subject of the histories.
+/// The kind of history to generate.
 enum Mode: String, CaseIterable {
     /// All kinds of faults, chosen by the seed.
     case mixed
-    /// The same number of faults in less time: for long runs, because quiet minutes cost as much as the others.
+    /// The same number of faults in less time. It suits long runs, because quiet minutes cost as much to simulate as
+    /// busy ones.
     case brief
     case asynchronous
     case synchronous
@@ -70,9 +71,9 @@ enum Mode: String, CaseIterable {
     case pause
     /// The cluster replicates from another site for a while, or from the beginning.
     case standby
-    /// Standbys may take over without waiting for the lease, and faults strike at that moment.
+    /// Replicas can take over without waiting for the lease, and faults occur at that moment.
     case sealing
-    /// The same where commits don't wait for standbys (`sealed_failover: always`).
+    /// Like `sealing`, but with asynchronous replication (`sealed_failover: always`).
     case successors
     /// Brief histories that each have one operational incident in addition to their other faults.
     case incidents
@@ -83,10 +84,10 @@ enum Mode: String, CaseIterable {
 /// A fault with its start and duration.
 struct PlannedFault {
     var fault: Fault
-    /// Counted from the beginning of the history.
+    /// The start time, relative to the beginning of the history.
     var start: Duration
     var lasts: Duration
-    /// After `start`, the fault waits for this event.
+    /// If set, the fault starts at the first occurrence of this event after `start`.
     var ambush: Happening?
 }
 
@@ -95,7 +96,7 @@ struct PlannedCommand {
     var at: Duration
 }
 
-/// The faults that a history can have.
+/// The faults that a history can contain. The integer values are member indexes.
 enum Fault: Hashable {
     case agentCrash(Int)
     case agentFreeze(Int)
@@ -106,40 +107,40 @@ enum Fault: Hashable {
     case isolation(Int)
     case oneWay(from: Int, to: Int)
     case storeCut(Int)
-    /// The member's requests reach the store, but the answers are lost.
+    /// The member's requests reach the DCS, but the responses are lost.
     case deafToStore(Int)
     case peersCut(Int)
-    /// The other members receive its messages, but none of theirs arrives.
+    /// The other members receive this member's messages, but none of theirs arrives.
     case deafToPeers(Int)
     case slowNetwork(Int, Duration)
     case lostRequests(Int, percent: Int)
     case lostAnswers(Int, percent: Int)
     /// The member's conditional writes take this much longer than its other requests.
     case strayWrites(Int, Duration)
-    /// `isForgiving`: at the end every session gets its full time again, as in etcd.
+    /// If `isForgiving` is true, every session gets its full TTL again when the outage ends, as in etcd.
     case storeOutage(isForgiving: Bool)
     case slowStore(Duration)
-    /// One of the store's servers answers for itself alone: the one that the leader uses, or one that a follower uses.
-    /// `led`: it was the leader of the store's servers.
+    /// One DCS server responds without a quorum. It is the server that either the leader or a replica uses. `led` is
+    /// true if it was the leader of the DCS cluster.
     case hungStoreServer(ofLeader: Bool, led: Bool)
     case stalledDisk(Int)
-    /// PostgreSQL runs, but refuses the agent's login.
+    /// PostgreSQL is running but rejects the agent's credentials.
     case refusedLogin(Int)
-    /// A promotion's replay takes this long before PostgreSQL accepts writes.
+    /// A promotion replays WAL for this long before PostgreSQL accepts writes.
     case longReplay(Int, Duration)
     /// A copy of the member's host boots, and reaches the DCS after `offline`.
     case clone(Int, offline: Duration)
-    /// The member is isolated, and members of another cluster answer at the addresses of its peers.
+    /// The member is isolated, and members of another cluster respond at the addresses of its peers.
     case reusedAddresses(Int)
     /// A backup of the DCS is taken when the fault begins, and restored after an outage when it ends.
     case storeRestore(StoreRestore)
     /// The replica receives WAL but does not replay it, also after a restart.
     case stalledReplay(Int)
-    /// No member reaches the other site.
+    /// No member can reach the other site.
     case remoteCut
 }
 
-/// An operator's commands.
+/// The commands that a simulated operator can issue.
 enum OperatorCommand: Hashable {
     case switchover(to: Int?)
     case failover(to: Int)
@@ -149,7 +150,7 @@ enum OperatorCommand: Hashable {
     case resume
     case configure(JSONObject)
     case tag(Int, JSONObject)
-    /// The agent is stopped in order, and started again after a while.
+    /// The agent is stopped gracefully and restarted after a delay.
     case stopAgent(Int, startAfter: Duration)
     /// The standby cluster becomes independent.
     case promoteCluster

@@ -1,10 +1,10 @@
-// Faults begin and end.
+// Starts and ends faults.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension World {
-    /// Plans all events that the agents don't cause.
+    /// Schedules all events that the agents do not cause.
     func prepare() {
         for index in members.indices {
             at(begin + (plan.startsTogether ? .zero : .milliseconds(index * 150))) { self.startAgent(index) }
@@ -25,7 +25,7 @@ extension World {
     }
 
     func start(_ planned: PlannedFault) {
-        // A fault that begins late is shortened or left out: from `healed` on everything has to work.
+        // A fault that starts late is shortened or skipped, because everything must work from `faultsEnd` on.
         let lasts = min(planned.lasts, begin + plan.healed - now)
         guard lasts > .zero else { return }
         statistics.faults += 1
@@ -84,7 +84,7 @@ extension World {
 
     func describe(_ fault: Fault) -> String { fault.words { members[$0].name.text } }
 
-    // MARK: machines
+    // MARK: Hosts
 
     private func setDown(_ member: Int, _ isOn: Bool) {
         members[member].reasonsToBeDown += isOn ? 1 : -1
@@ -101,8 +101,8 @@ extension World {
         if members[member].reasonsToBeFrozen > 0 { life.isFrozen = true } else { life.thaw() }
     }
 
-    /// Only this postmaster and its children stand still: killing them ends the fault, and the next server's processes
-    /// run.
+    /// Freezes only the current postmaster and its children. Killing them ends the fault, and the next server's
+    /// processes run normally.
     private func setProcessesFrozen(_ member: Int, _ isOn: Bool) {
         if !isOn, members[member].killedWhileFrozen > 0 {
             members[member].killedWhileFrozen -= 1
@@ -120,7 +120,7 @@ extension World {
         }
     }
 
-    /// Stops or continues the server's processes on the agent's order.
+    /// Suspends or resumes the server's processes on behalf of the agent.
     func setHeld(_ member: Int, _ isHeld: Bool) {
         guard members[member].isHeld != isHeld else { return }
         members[member].isHeld = isHeld
@@ -144,14 +144,14 @@ extension World {
     private func crashNode(_ member: Int) {
         members[member].boots += 1
         killServer(member)
-        // The copy program dies with the machine; the operator removes its unfinished copy.
+        // The base backup dies with the host, and the operator removes the incomplete copy.
         if members[member].copy != nil {
             members[member].copy = nil
             try? fleet.removeData(on: ServerID(member), at: now)
         }
     }
 
-    // MARK: the network
+    // MARK: Network
 
     private func pairs(_ member: Int) -> [(Node, Node)] {
         members.indices.filter { $0 != member }.flatMap { other in
@@ -195,7 +195,7 @@ extension World {
         }
     }
 
-    // MARK: the store
+    // MARK: DCS
 
     func setOutage(_ isOn: Bool, _ isForgiving: Bool) {
         storeTrouble.outages += isOn ? 1 : -1
@@ -206,7 +206,7 @@ extension World {
         let held = storeTrouble.held
         storeTrouble.held = []
         if isForgiving {
-            // One of the store's servers is elected as their leader.
+            // The DCS servers elect a new leader.
             storeTrouble.term += 1
             store.extendAll(at: now)
         } else {
@@ -216,9 +216,9 @@ extension World {
         resumeWatches()
     }
 
-    // MARK: the end of all faults
+    // MARK: End of all faults
 
-    /// Faults have ended by themselves; now the operator reverts tags and maintenance mode.
+    /// Reverts tags and maintenance mode, as the operator would after all faults have ended.
     private func heal() {
         ambushes = []
         trace.note(now, .world, "healed")
@@ -227,9 +227,9 @@ extension World {
             if !members[index].tags.isEmpty, !members[index].isSpare { tag(index, [:]) }
             if members[index].life == nil { startAgent(index) }
         }
-        // An outage that ends at the same moment may end after this event.
+        // The delay is needed because an outage that ends at the same time might be processed after this event.
         after(.milliseconds(1)) { self.patchConfiguration(["pause": nil]) }
-        // By then agents that have just returned have written their state to the store.
+        // After this delay, agents that have just returned have written their state to the DCS.
         after(.seconds(20)) { self.removeAbandonedClaim() }
         checks.healed(self)
     }

@@ -1,4 +1,4 @@
-// Operators' actions on a simulated cluster, as patronictl carries them out.
+// Executes operator commands on a simulated cluster, as patronictl does.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -29,7 +29,7 @@ extension World {
 
     private func describe(_ command: OperatorCommand) -> String { command.words { members[$0].name.text } }
 
-    /// Writes a failover request, with the checks of the members' REST API.
+    /// Writes a failover request after the same checks as the REST API.
     private func request(from leader: MemberName?, to candidate: Int?) {
         let name = candidate.map { members[$0].name }
         guard name != nil || leader != nil, name != leader || leader == nil, !storeTrouble.isOut else { return }
@@ -61,13 +61,14 @@ extension World {
         life.operatorJobs += 1
         Task { @Sendable [number = life.number] in
             _ = await agent.reinitialize(force: force, fromLeader: false)
-            // The copy continues after the request; what the agent starts by itself is judged by its rules.
+            // The base backup continues after the request returns. Jobs that the agent starts by itself are subject to
+            // the usual checks.
             self.lives[number].operatorJobs -= 1
         }
     }
 
-    /// A member that dies while it creates the cluster leaves its claim in the store, as with Patroni: the others can't
-    /// tell whether it is still working. The operator sees that it isn't, and runs `patronictl remove`.
+    /// Removes the bootstrap claim of a member that died while bootstrapping. As in Patroni, the other members cannot
+    /// tell whether it is still working, so the operator runs `patronictl remove`.
     func removeAbandonedClaim() {
         guard store.cluster.initialize == .inProgress, !storeTrouble.isOut,
             !store.cluster.members.contains(where: { $0.state == .initializing }),

@@ -1,21 +1,22 @@
-// The other site: a PostgreSQL without an agent, from which a standby cluster replicates.
+// The second site: a PostgreSQL server without an agent, from which a standby cluster replicates.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
-/// The other site's operators. Their server is a primary from the beginning; before this cluster becomes its standby, it
-/// has to be a standby of this cluster.
+/// The state of the second site. Its server starts as a primary, and it must become a replica of this cluster before
+/// this cluster can become its standby cluster.
 struct RemoteSite {
     static let name: MemberName = "remote"
-    /// The section `standby_cluster`, as `demote-cluster --host remote` writes it.
+    /// The `standby_cluster` section as written by `demote-cluster --host remote`.
     static let section: JSONObject = ["host": .string(name.text), "port": 5432]
-    /// The same for `demote-cluster --restore-command false`: an archive that never has a file.
+    /// The section as written by `demote-cluster --restore-command false`, which simulates an archive that is always
+    /// empty.
     static let archive: JSONObject = ["restore_command": "false"]
 
     enum Part {
         case primary
-        /// A standby of this cluster's primary, which is to become this cluster's upstream.
+        /// A replica of this cluster's primary that is about to become this cluster's upstream.
         case successor
     }
 
@@ -23,10 +24,10 @@ struct RemoteSite {
 }
 
 extension World {
-    /// Nil where there is no other site.
+    /// The server of the second site, or nil if there is none.
     var remote: ServerID? { plan.hasRemote ? ServerID(members.count) : nil }
 
-    /// From the dynamic configuration; nil: the cluster is independent.
+    /// The `standby_cluster` section of the dynamic configuration, or nil if the cluster is independent.
     var standbyCluster: RemoteSource? {
         (store.cluster.configuration?.values["standby_cluster"]?.object).flatMap { RemoteSource($0) }
     }
@@ -42,14 +43,14 @@ extension World {
         fleet.advance(to: now + .milliseconds(1))
     }
 
-    // MARK: operators switch the sites' roles
+    // MARK: Site switchover
 
-    /// `promote-cluster` is refused when there is no leader.
+    /// `promote-cluster` is rejected if there is no leader.
     func promoteCluster() {
         if store.cluster.leader != nil { patchConfiguration(["standby_cluster": nil]) }
     }
 
-    /// The server that takes over from this cluster becomes its standby first.
+    /// The server that takes over from this cluster first becomes its replica.
     func demoteCluster(toRemote: Bool) {
         guard standbyCluster == nil else { return }
         guard toRemote else { return patchConfiguration(["standby_cluster": .object(RemoteSite.archive)]) }
@@ -65,7 +66,7 @@ extension World {
         changePlaces()
     }
 
-    /// The primary that has the leader key.
+    /// The primary that holds the leader lock.
     private var leadingPrimary: ServerID? {
         fleet.advance(to: now)
         return store.cluster.leader.flatMap { fleet.server(named: $0.name) }.flatMap {
@@ -73,7 +74,7 @@ extension World {
         }
     }
 
-    /// Checks every few seconds which step is next, until the other site leads or time is up.
+    /// Advances the site switchover every few seconds, until the second site is promoted or the time is up.
     private func changePlaces() {
         after(.seconds(3)) {
             guard let remote = self.remote, self.site.part == .successor else { return }
@@ -94,7 +95,7 @@ extension World {
         fleet.status(of: server).running?.isStreaming == true
     }
 
-    /// The condition that `demote-cluster` waits for: a standby leads, and no member is a primary any more.
+    /// The condition that `demote-cluster` waits for: the leader is in recovery, and no member is a primary.
     private var isDemoted: Bool {
         guard let leader = store.cluster.leader.flatMap({ fleet.server(named: $0.name) }) else { return false }
         return fleet[leader].phase == .standby && !members.contains { fleet.acceptsWrites(on: ServerID($0.index)) }

@@ -4,7 +4,7 @@ import PatroniClusterModel
 import PatroniSupport
 
 struct StoreRestore: Hashable {
-    /// The DCS is re-created without any key.
+    /// Whether the DCS is re-created without any key.
     var isEmpty = false
     /// How long the DCS is unavailable before the restore.
     var outage = Duration.zero
@@ -13,11 +13,11 @@ struct StoreRestore: Hashable {
 }
 
 extension World {
-    /// How long a restore that nothing else disturbs is observed for invariant 11.
+    /// How long an otherwise undisturbed restore is observed for invariant 11.
     private static let observation = Duration.seconds(20)
 
-    /// Waits for a healthy cluster. The agents detect a restore by comparing the DCS with what they have read before, so
-    /// an agent that was down or cut off until the restore has no protection to test.
+    /// Waits for a healthy cluster and then restores the DCS. Agents detect a restore by comparing the DCS with what
+    /// they read before, so an agent that was down or isolated until the restore has no protection to test.
     func restoreStore(_ restore: StoreRestore) {
         guard now + restore.outage + .seconds(45) < begin + plan.healed, let backup = storeTrouble.backup else {
             return
@@ -48,7 +48,7 @@ extension World {
         after(delay) { self.begin(FaultChain(start: .zero, links: links)) }
     }
 
-    /// Invariant 11.
+    /// Invariant 11: a restore of the DCS does not demote a healthy primary.
     private func expectPrimaryToStay() {
         guard let name = store.cluster.leaderName, let primary = fleet.server(named: name) else { return }
         let (before, starts) = (disturbances, fleet[primary].starts)

@@ -1,4 +1,4 @@
-// Mistakes that only a cloned host, a reused address, a restored DCS or a restart with unreplayed WAL reveals.
+// Mutations that only a cloned host, a reused address, a restored DCS or a restart with unreplayed WAL reveals.
 
 extension Mutation {
     static let incidents: [Mutation] = [

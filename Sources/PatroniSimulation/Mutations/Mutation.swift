@@ -1,23 +1,23 @@
-// Deliberate mistakes, each a plausible one; the simulator must notice them.
+// Deliberate, plausible bugs that the simulator must detect.
 
 import PatroniHA
 import PatroniPorts
 
-/// One mistake: removed rules, or a port that breaks its promise.
+/// One deliberate bug: either removed rules, or a port that violates its contract.
 package struct Mutation: Sendable {
     let name: String
-    /// The mistake, as a sentence for the table in docs/simulator.md.
+    /// The description of the bug for the table in docs/simulator.md.
     let sentence: String
-    /// The mode of the histories that show the mistake.
+    /// The mode of the histories that reveal the bug.
     let mode: Mode
-    /// The mistake is noticed when one of these is violated.
+    /// The bug is detected if one of these invariants is violated.
     let invariants: Set<Invariant>
-    /// The number of seeds within which it must be noticed.
+    /// The number of seeds within which the bug must be detected.
     let limit: Int
     let kind: Kind
 
     enum Kind: Sendable {
-        /// Removed rules, as `table/rule`.
+        /// The names of the removed rules, as `table/rule`.
         case withoutRules(Set<String>)
         case spoil(Spoil)
     }
@@ -33,14 +33,14 @@ package struct Mutation: Sendable {
         self.kind = kind
     }
 
-    /// A seed's plan without the mistake.
+    /// Returns the plan for a seed without the bug.
     func cleanPlan(seed: UInt64) -> HistoryPlan {
         var plan = HistoryPlan(seed: seed, mode: mode)
         if let links = Self.aimedFaults[name] { plan.chain = FaultChain(start: .seconds(45), links: links) }
         return plan
     }
 
-    /// A seed's plan with the mistake in it.
+    /// Returns the plan for a seed with the bug.
     func plan(seed: UInt64) -> HistoryPlan {
         var plan = cleanPlan(seed: seed)
         switch kind {
@@ -50,70 +50,71 @@ package struct Mutation: Sendable {
         return plan
     }
 
-    /// Rule names that don't exist: a mutation that changes nothing proves nothing.
+    /// The names of removed rules that do not exist. A mutation that changes nothing proves nothing.
     var unknownRules: Set<String> {
         guard case .withoutRules(let names) = kind else { return [] }
         return names.subtracting(Rules.tables.flatMap { table in table.rules.map { "\(table.name)/\($0.name)" } })
     }
 }
 
-/// A mistake outside the rules: in the agent, PostgreSQL or the store.
+/// A bug outside the rules: in the agent, PostgreSQL or the DCS.
 enum Spoil: Sendable, Equatable {
-    /// A request about the leader key without an answer counts as granted.
+    /// A leader lock request that receives no response is treated as granted.
     case silenceIsSuccess
-    /// A conditional write without an answer counts as refused.
+    /// A conditional write that receives no response is treated as rejected.
     case silenceIsRefusal
     /// A standby that is no longer synchronous stays in `/sync`.
     case forgetsToShrink
-    /// PostgreSQL stops waiting for a standby before `/sync` says so.
+    /// PostgreSQL stops waiting for a synchronous standby before it is removed from `/sync`.
     case namesBeforeKey
-    /// A standby counts as caught up before it is.
+    /// A replica is treated as caught up too early.
     case confirmedTooEarly
     /// The new primary leaves `/sync` as its predecessor wrote it.
     case keepsOldSyncKey
-    /// A primary that restarts doesn't wait for synchronous standbys.
+    /// A restarted primary does not wait for synchronous standbys.
     case restartsWithoutNames
-    /// Commits are believed to wait as soon as PostgreSQL shows the names.
+    /// Commits are assumed to be synchronous as soon as PostgreSQL reports the standby names.
     case believesNames
     /// The leader key is released while PostgreSQL still accepts writes.
     case keyBeforeStop
-    /// In failsafe mode a member that doesn't answer counts as one that agrees.
+    /// In failsafe mode, a member that does not respond is treated as consenting.
     case silenceIsConsent
-    /// In failsafe mode a member agrees but doesn't remember its promise.
+    /// In failsafe mode, a member consents but does not record its promise.
     case forgetsItsPromise
     /// The promotion happens long after the leader key was checked.
     case promotesLate
-    /// The fencer learns a deadline that is later than the lease's end.
+    /// The fencer receives a deadline that is later than the expiry of the lease.
     case guardArmedLate
-    /// The fencer ends the postmaster but not its sessions.
+    /// The fencer kills the postmaster but not its sessions.
     case sparesSessions
-    /// A start or promotion is carried out although it was cancelled or its lease is over.
+    /// A start or promotion proceeds although it was cancelled or its lease has expired.
     case actsUnasked
-    /// A member that lost the race to create the cluster creates one all the same.
+    /// A member that lost the bootstrap race bootstraps a cluster anyway.
     case createsAnyway
-    /// The facts that decided an election count for ever: a leader then takes its own later reports for another member's.
+    /// The facts that decided an election never expire, so a leader mistakes its own later reports for another
+    /// member's.
     case raceNeverEnds
-    /// A release of the leader key is abandoned on its way, and frees the key whenever it arrives.
+    /// A release of the leader lock is abandoned in transit, and it deletes the key whenever it arrives.
     case strayRelease
     /// A standby that has sealed continues to receive WAL.
     case sealLeaks
     /// A standby that has sealed follows the old leader again without a newer `/sync`.
     case sealBreaks
-    /// A primary without promises continues to accept writes.
+    /// A primary without valid promises from its replicas continues to accept writes.
     case neverHolds
-    /// Standbys seal on a version of `/sync` that the leader doesn't rely on.
+    /// Replicas seal on a version of `/sync` that the leader does not rely on.
     case sealsOnAnything
-    /// A leader goes on without a silent successor before the store has taken the list without it.
+    /// A leader drops an unreachable successor before the DCS has accepted the updated list.
     case dropsSuccessorsAlone
-    /// A successor takes over whatever the leader has written since it sealed.
+    /// A successor takes over regardless of what the leader has written since it sealed.
     case succeedsOnAnyList
-    /// The fencer knows the lease, and not the successors' promises.
+    /// The fencer's deadline reflects only the lease and not the successors' promises.
     case fencesByLeaseAlone
-    /// A new agent takes a running server for stopped.
+    /// A new agent mistakes a running server for a stopped one.
     case missesFoundServer
-    /// A leader trusts the one store server that answers it, whatever the majority says.
+    /// A leader trusts the single DCS server that responds to it, regardless of the quorum.
     case hearsOneServer
-    /// Whatever answers at a member's address counts as that member.
+    /// Any server that responds at a member's address is treated as that member.
     case trustsAnyAddress
     /// A restarted replica reports its replayed LSN, although it has more WAL on disk.
     case votesWithReplayedLSN
@@ -123,15 +124,15 @@ extension Mutation {
     package static let all: [Mutation] =
         race + leading + synchronous + sealing + successors + paused + coming + store + incidents
 
-    /// Mistakes that no known history shows: either another mechanism makes up for them, or no history hits the moment at
-    /// which they do harm. They prove nothing.
+    /// The mutations that no known history reveals, either because another mechanism compensates for them or because no
+    /// history has the harmful timing. They prove nothing.
     package static let unnoticed: Set<String> = [
         "acts-unasked",
-        // Hidden by the tasks' permissions and by the end of each election.
+        // This one is masked by the jobs' permission checks and by the final step of each election.
         "keeps-old-sync-key",
     ]
 
-    /// Mistakes that the simulator must notice.
+    /// The mutations that the simulator must detect.
     package static let noticed = all.filter { !unnoticed.contains($0.name) }
 
     private static let race: [Mutation] = [
@@ -273,7 +274,7 @@ extension Mutation {
             [.standbyLeader], within: 200, .spoil(.raceNeverEnds)),
     ]
 
-    /// Mistakes in sealed failover where commits don't wait for standbys.
+    /// Mutations of sealed failover with asynchronous replication.
     private static let successors: [Mutation] = [
         Mutation(
             "drops-successors-alone", "A leader goes on without a silent successor that the store still lists.",
@@ -289,7 +290,7 @@ extension Mutation {
             within: 2000, .withoutRules(["sealed-failover/too-far-behind"])),
     ]
 
-    /// Mistakes in the handling of the store's own servers.
+    /// Mutations in the handling of individual DCS servers.
     private static let store: [Mutation] = [
         Mutation(
             "hears-one-server",

@@ -1,16 +1,16 @@
-// Counts the seeds until a mistake is noticed.
+// Tries seeds until a mutation is detected.
 
 import PatroniPlatform
 import PatroniSupport
 
-/// The result for one mistake.
+/// The result for one mutation.
 package struct MutationResult: Sendable {
     package enum Finding: Sendable, Equatable {
-        /// The seed that showed the mistake, and the violated invariant.
+        /// The seed that revealed the bug, and the number of the violated invariant.
         case caught(seed: UInt64, Int)
-        /// The mistake was not noticed within the limit.
+        /// The bug was not detected within the seed limit.
         case missed
-        /// Time was up before the limit.
+        /// The time ran out before the seed limit was reached.
         case open
     }
 
@@ -21,8 +21,8 @@ package struct MutationResult: Sendable {
 }
 
 extension Mutation {
-    /// Runs histories with the mistake until one violates one of its invariants. `known`: a seed that has shown it
-    /// before, tried first. No other seed begins after `end`.
+    /// Runs histories with the mutation until one violates one of its invariants. `known` is a seed that has revealed
+    /// it before, and is tried first. No other seed is started after `end`.
     package func run(limit: Int? = nil, known: UInt64? = nil, until end: Moment? = nil) -> MutationResult {
         let blueprints = Blueprints()
         if let known, let invariant = shows(known, blueprints) {
@@ -36,11 +36,11 @@ extension Mutation {
         return MutationResult(mutation: self, finding: .missed)
     }
 
-    /// The invariant by which a seed shows the mistake.
+    /// Returns the invariant through which the seed reveals the mutation, if any.
     private func shows(_ seed: UInt64, _ blueprints: Blueprints) -> Invariant? {
         guard let violation = History.run(plan(seed: seed), blueprints: blueprints).violation,
             invariants.contains(violation.invariant),
-            // A history that also fails without the mistake proves nothing.
+            // A history that also fails without the mutation proves nothing.
             History.run(cleanPlan(seed: seed), blueprints: blueprints).violation == nil
         else { return nil }
         return violation.invariant

@@ -1,4 +1,4 @@
-// The table in docs/simulator.md: the mistakes, and the seeds that have shown them.
+// Reads and writes the table in docs/simulator.md that lists the mutations and the seeds that revealed them.
 
 import PatroniPlatform
 import SystemPackage
@@ -15,7 +15,7 @@ struct MutationTable {
     private let path: FilePath
     private let before: Substring
     private let after: Substring
-    /// Mutation → the seed that showed it.
+    /// The revealing seed by mutation name.
     let seeds: [String: UInt64]
 
     init(in path: FilePath) throws {
@@ -35,7 +35,7 @@ struct MutationTable {
             }, uniquingKeysWith: { $1 })
     }
 
-    /// Replaces the table's old results.
+    /// Replaces the results in the table.
     func write(_ results: [MutationResult]) throws {
         let table = ([Self.head] + results.map(\.row)).joined(separator: "\n")
         try AtomicFile.write(path, before + table + "\n" + after, mode: 0o644)

@@ -1,4 +1,4 @@
-// `patroni-simulator mutations`: checks that the simulator notices deliberate mistakes.
+// `patroni-simulator mutations`: checks that the simulator detects deliberate bugs.
 
 import ArgumentParser
 import PatroniPlatform
@@ -54,7 +54,7 @@ struct MutationsCommand: ParsableCommand {
     }
 }
 
-/// Mutations that several threads share.
+/// A queue of mutations that several threads share.
 private final class MutationWork: Sendable {
     private struct State {
         var next = 0

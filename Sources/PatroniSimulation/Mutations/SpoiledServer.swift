@@ -1,4 +1,4 @@
-// A PostgreSQL, or the agent's control of it, with a deliberate mistake.
+// A simulated PostgreSQL server with a deliberate bug in its behaviour or in the agent's control of it.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -22,11 +22,11 @@ struct SpoiledServer: ServerMonitoring, PostmasterControl, ReplicationControl, S
 
     var exits: AsyncStream<Void> { inner.exits }
 
-    // MARK: the mistakes
+    // MARK: Injected bugs
 
     func synchronousStatus(by deadline: Moment) async -> SynchronousStatus? {
         var status = await inner.synchronousStatus(by: deadline)
-        // Every standby has confirmed this position.
+        // Every replica has already confirmed LSN zero.
         if spoil == .confirmedTooEarly { status?.position = .zero }
         return status
     }

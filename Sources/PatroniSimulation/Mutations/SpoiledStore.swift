@@ -1,4 +1,4 @@
-// A store's client with a deliberate mistake.
+// A DCS client with a deliberate bug.
 
 import PatroniClusterModel
 import PatroniDCSCore
@@ -6,7 +6,7 @@ import PatroniHA
 import PatroniPorts
 import PatroniSupport
 
-/// Passes everything on to the simulated store, except for the one mistake.
+/// Forwards every call to the simulated DCS, except where the bug applies.
 struct SpoiledStore: ConfigurationStore {
     let inner: PathStore
     let world: World
@@ -20,7 +20,7 @@ struct SpoiledStore: ConfigurationStore {
     private var member: Int { world.lives[life].member }
     private var name: MemberName { world.members[member].name }
 
-    // MARK: the mistakes
+    // MARK: Injected bugs
 
     private func granted(_ outcome: LeaderKeyAnswer) -> LeaderKeyAnswer {
         if spoil == .silenceIsSuccess, case .unknown = outcome { return .held(for: world.lives[life].timings.ttl) }
@@ -72,7 +72,8 @@ struct SpoiledStore: ConfigurationStore {
         let old = world.store.cluster.successors
         let isShrinking = old.isLed(by: name) && list.standbys.count < old.standbys.count
         if spoil == .dropsSuccessorsAlone, isShrinking {
-            // An answer takes time: the leader repeats the write as long as the store shows the old list.
+            // The response must take some time, because the leader repeats the write for as long as the DCS shows the
+            // old list.
             await world.pass(world.lives[life], .milliseconds(20))
             return .written(nil)
         }
@@ -91,7 +92,7 @@ struct SpoiledStore: ConfigurationStore {
         return spoil == .createsAnyway ? .written(nil) : outcome
     }
 
-    // MARK: everything else
+    // MARK: Forwarded operations
 
     func readCluster(by deadline: Moment) async throws(StoreFailure) -> Cluster {
         try await inner.readCluster(by: deadline)

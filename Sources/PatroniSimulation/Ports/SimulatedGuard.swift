@@ -1,4 +1,4 @@
-// The fencer: a separate process that outlives its agent and knows only the deadline it was given.
+// The simulated fencer: a separate process that outlives its agent and has only the deadline that it was given.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -41,8 +41,8 @@ struct SimulatedGuard: LeaseGuard {
 
 extension World {
     fileprivate func allowWrites(_ member: Int, until end: Moment?, byLease: Bool) {
-        // In maintenance mode a primary is never stopped, and the checks don't count it as a second writer until its
-        // next lease, or until the end of the one turn that it gets to renew a lease that has run out.
+        // In maintenance mode a primary is never stopped. The checks do not count it as a second writer until its next
+        // lease, or until the end of the one HA cycle in which it can renew an expired lease.
         if end == nil, members[member].wasPaused { members[member].isSpared = true }
         if end != nil, byLease { members[member].isSpared = false }
         guard members[member].safeUntil != end else { return }
@@ -50,8 +50,8 @@ extension World {
         if let end { at(end) { self.strike(member, end) } }
     }
 
-    /// The whole machine has stood still. If its writes should have been held meanwhile, another member may lead by
-    /// now.
+    /// Runs the fencer after the whole host was frozen. If writes should have been suspended in the meantime, another
+    /// member might be the leader by now.
     func wakeFencer(_ member: Int) {
         guard plan.hasFencer, let moment = members[member].heldFrom, now > moment + .milliseconds(500) else { return }
         trace.say(now, .member(member), "the fencer has overslept")
@@ -62,7 +62,7 @@ extension World {
         guard members[member].safeUntil == deadline else { return }
         members[member].isSpared = false
         if plan.spoil == .sparesSessions, !members[member].isHalfStruck {
-            // Only the postmaster has ended: connected sessions continue to write for a while.
+            // Only the postmaster has been killed, so connected sessions continue to write for a while.
             members[member].isHalfStruck = true
             return after(.seconds(10)) {
                 self.members[member].isHalfStruck = false
@@ -87,7 +87,7 @@ extension World {
 extension ServerPhase {
     var isPromoting: Bool { if case .promoting = self { true } else { false } }
 
-    /// On the way to accepting writes.
+    /// Whether the server is about to accept writes.
     var isOpening: Bool {
         switch self {
         case .promoting, .starting(asPrimary: true, _): true

@@ -1,4 +1,4 @@
-// Files, callbacks and witnesses of a simulated agent.
+// The files, callbacks and decision observer of a simulated agent.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -13,7 +13,7 @@ struct SimulatedHost: AgentHost {
     let world: World
     let life: Int
 
-    /// Returns the member's file with the operator's present tags.
+    /// Returns the member's local configuration with the current tags.
     func load(_ loader: ConfigurationLoader) async throws(ConfigurationError) -> LocalConfiguration {
         let own = world.lives[life]
         await world.pass(own, .milliseconds(2))
@@ -41,7 +41,7 @@ struct SimulatedHost: AgentHost {
 
     func hasHadOthers(in directory: FilePath) async -> Bool { world.members[world.lives[life].member].hasHadOthers }
 
-    /// Writes down the lease for the next agent, on the member's own clock.
+    /// Persists the lease for the next agent, on the member's own clock.
     func keep(_ note: LeaseNote?, in directory: FilePath, by deadline: Moment, time: any TimeSource) async -> Bool {
         let own = world.lives[life]
         if own.isDead || world.members[own.member].isDiskStalled { return false }
@@ -59,7 +59,7 @@ struct SimulatedHost: AgentHost {
     func enter(_ phase: ServicePhase) {}
     func renewLogins(_ configuration: AgentConfiguration) {}
 
-    /// Writes a file beside the data; returns why that failed.
+    /// Simulates writing a file in the data directory. Returns an error message on failure.
     private func write(_ change: (inout SimulatedMember) -> Void) async -> String? {
         let own = world.lives[life]
         await world.pass(own, .milliseconds(3))
@@ -81,7 +81,7 @@ struct SimulatedCallbacks: RoleCallbacks {
     func runPrePromote() async -> String? { nil }
 }
 
-/// Records the agent's decisions and beliefs.
+/// Records the agent's decisions and its view of the lease.
 struct Witness: AgentWitness {
     let world: World
     let life: Int

@@ -1,11 +1,11 @@
-// A member's connection to the model store: requests take time, get lost, and are given up at their deadline.
+// A member's connection to the model DCS. Requests take time, can be lost, and are abandoned at their deadline.
 
 import PatroniClusterModel
 import PatroniDCSCore
 import PatroniPorts
 import PatroniSupport
 
-/// The store's servers as one member reaches them.
+/// The DCS servers as seen from one member.
 struct SimulatedKeys: KeyServer {
     let world: World
     let life: Int
@@ -17,13 +17,14 @@ struct SimulatedKeys: KeyServer {
     var term: Int { isCredulous ? 0 : own.link.terms }
     var own: Incarnation { world.lives[life] }
 
-    /// A deliberate mistake: the answer of any single server is trusted.
+    /// Whether the injected bug is active that trusts the response of any single server.
     private var isCredulous: Bool { world.plan.spoil == .hearsOneServer }
     private var proof: StoreAudience { isCredulous ? .anyServer : .majority }
 
     static let silence = StoreFailure(.unreachable, "no answer in time")
 
-    /// Without an answer by the deadline the operation may have happened or not.
+    /// Sends an operation to the model DCS. If no response arrives by the deadline, it might or might not have been
+    /// applied.
     private func ask<Value: Sendable>(
         _ audience: StoreAudience = .majority, by deadline: Moment, detour: Duration = .zero,
         _ operation: @escaping (inout ModelStore, Moment) -> Value
@@ -32,7 +33,7 @@ struct SimulatedKeys: KeyServer {
         let end = world.members[own.member].clock.global(deadline)
         if audience == .majority, world.isHung(own.link.server) { await leaveServer(own, by: end) }
         let server = own.link.server
-        // A cancelled request is no longer waited for, but may still arrive.
+        // A cancelled request is no longer awaited, but it might still arrive.
         let answer: StoreAnswer<Value>? = await world.waitUnlessCancelled(own, otherwise: nil) { number in
             world.sendToStore(from: own.member, by: end, detour: detour) { [world] arrived in
                 guard arrived else { return world.answer(own, number, StoreAnswer<Value>?.none) }
@@ -47,7 +48,7 @@ struct SimulatedKeys: KeyServer {
         return answer
     }
 
-    /// Waits in vain for an answer that needs the majority, then changes to another server.
+    /// Waits for a quorum response that never arrives, and then switches to another server.
     private func leaveServer(_ own: Incarnation, by end: Moment) async {
         let server = own.link.server
         let patience = min(end, world.now + max(.seconds(1), (end - world.now) / StoreLink.servers))
@@ -55,7 +56,7 @@ struct SimulatedKeys: KeyServer {
         if !Task.isCancelled { own.link.leave(server) }
     }
 
-    // MARK: sessions
+    // MARK: Sessions
 
     func makeSession(_ ttl: Duration, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> SessionGrant {
         try await ask(by: deadline) { store, now in
@@ -73,7 +74,7 @@ struct SimulatedKeys: KeyServer {
         return answer.value.ttl.map { SessionGrant(id: id, validity: $0, revision: answer.revision) }
     }
 
-    // MARK: keys
+    // MARK: Keys
 
     func read(isNewest: Bool, isUrgent: Bool, by deadline: Moment) async throws(StoreFailure) -> KeyReading {
         try await ask(isNewest ? proof : .anyServer, by: deadline) { store, _ in store.read() }.value
@@ -105,7 +106,7 @@ struct SimulatedKeys: KeyServer {
         return written
     }
 
-    /// The write has taken effect, whether its answer arrives or not.
+    /// Fires the triggers for a write, whether or not its response arrives.
     private func happened(_ write: KeyWrite) {
         if write.key == ClusterKey.sync || write.key == ClusterKey.successors {
             world.happened(.syncWritten(own.member))
@@ -113,7 +114,7 @@ struct SimulatedKeys: KeyServer {
         if write.operations.last == .delete(ClusterKey.leader) { world.happened(.released(own.member)) }
     }
 
-    // MARK: the stream
+    // MARK: Watching
 
     func watch(
         from revision: Int64, attempt: Int, by deadline: Moment, _ take: (KeyMessage) -> Bool
@@ -129,22 +130,22 @@ struct SimulatedKeys: KeyServer {
         throw Self.silence
     }
 
-    // MARK: life
+    // MARK: Lifecycle
 
     func use(_ timings: StoreTimings) async { own.timings = timings }
     func close() async {}
 }
 
-/// The store's end of a member's watch, and the messages on their way to the client.
+/// The server side of a member's watch, and the messages in transit to the client.
 struct SimulatedStream {
-    /// Grows with each new stream; messages of an earlier one are no longer read.
+    /// The sequence number of the stream. Messages of earlier streams are not read.
     private(set) var number = 0
     private(set) var isOpen = false
-    /// The store's server that it comes from.
+    /// The DCS server that serves the stream.
     private(set) var server = 0
-    /// A message could not be sent. Later ones can't overtake it: the connection hangs until it breaks.
+    /// Whether a message could not be sent. Later ones cannot overtake it, so the connection hangs until it breaks.
     var isStuck = false
-    /// When the last message on its way arrives.
+    /// When the last message in transit arrives.
     var arrives = Moment(nanoseconds: 0)
     private var heard: [KeyMessage] = []
     /// The ticket of a waiting reader.
@@ -157,13 +158,13 @@ struct SimulatedStream {
         return number
     }
 
-    /// Adds messages; returns the ticket of a waiting reader.
+    /// Adds messages and returns the ticket of a waiting reader.
     mutating func hear(_ messages: [KeyMessage]) -> Int? {
         heard += messages
         return reader.take()
     }
 
-    /// Closes the connection; returns the ticket of a waiting reader.
+    /// Closes the connection and returns the ticket of a waiting reader.
     mutating func end() -> Int? {
         isOpen = false
         return reader.take()
@@ -174,7 +175,7 @@ struct SimulatedStream {
 }
 
 extension World {
-    /// Sends messages on one stream, in order: none overtakes another.
+    /// Sends messages on one stream, preserving their order.
     func send(_ messages: [KeyMessage], to life: Incarnation) {
         guard network.isOpen(.store, .member(life.member)), !life.stream.isStuck else {
             life.stream.isStuck = true
@@ -190,7 +191,7 @@ extension World {
         }
     }
 
-    /// Nil: the stream has ended.
+    /// Returns the next message, or nil if the stream has ended.
     func nextMessage(_ life: Incarnation, of number: Int) async -> KeyMessage? {
         while !life.isDead, !Task.isCancelled, life.stream.number == number {
             if let message = life.stream.next() { return message }
@@ -200,7 +201,7 @@ extension World {
         return nil
     }
 
-    /// Finds connections that hang, and opens them again.
+    /// Closes hanging watch connections that can be re-established, so that their clients reconnect.
     func resumeWatches() {
         for member in members {
             guard let life = member.life, !life.isDead, life.stream.isStuck, !storeTrouble.isOut,

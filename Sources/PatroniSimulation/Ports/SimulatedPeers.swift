@@ -1,4 +1,4 @@
-// The other members, asked over the model network.
+// Sends requests to the other members over the model network.
 
 import PatroniClusterModel
 import PatroniHA
@@ -39,7 +39,7 @@ struct SimulatedPeers: Peers {
         return heard
     }
 
-    /// Asks all members again and again until each has answered.
+    /// Retries the request to all members until each one has responded.
     func failsafe(
         _ notice: FailsafeNotice, to circle: [MemberName: String], by deadline: Moment
     ) async -> [FailsafeReply] {
@@ -67,7 +67,7 @@ struct SimulatedPeers: Peers {
         }
     }
 
-    /// A deliberate mistake: each member that answers at all agrees, and promises nothing.
+    /// Implements an injected bug: every member that responds consents without making a promise.
     private func consentWithoutPromise(of circle: [MemberName: String], by deadline: Moment) async -> [FailsafeReply] {
         let members = world.store.cluster.members.filter { circle[$0.name] != nil }
         return await status(of: members, by: deadline).map {
@@ -113,7 +113,7 @@ struct SimulatedPeers: Peers {
     /// Simulated members serve no REST pages.
     func page(_ path: String, of member: Member, by deadline: Moment) async -> JSON? { nil }
 
-    /// Whether replicas of another cluster, with the same member names, receive the requests and answer them.
+    /// Returns whether replicas of another cluster, with the same member names, receive the requests and respond.
     private func isAnsweredByOtherCluster(_ names: [MemberName]) async -> Bool {
         guard world.members[own.member].reachesOtherCluster, let sender = own.agent?.ports.status.current.identity
         else {
@@ -130,10 +130,10 @@ struct SimulatedPeers: Peers {
         return true
     }
 
-    /// Collects answers as they arrive.
+    /// Collects responses as they arrive.
     private final class Poll<Answer> {
         var found: [Answer]
-        /// The places of the members that have not answered yet.
+        /// The indexes of the members that have not responded yet.
         var open: Set<Int>
 
         init(_ silent: [Answer]) {
@@ -144,7 +144,7 @@ struct SimulatedPeers: Peers {
 }
 
 extension World {
-    /// Sends a request to the agent of another member; nothing happens unless that agent runs when it arrives.
+    /// Sends a request to another member's agent. It is dropped unless that agent is running when it arrives.
     private func request(
         _ from: Int, _ name: MemberName, _ arrive: @escaping (_ to: Int, _ life: Int, Agent) -> Void
     ) {
@@ -155,7 +155,7 @@ extension World {
         }
     }
 
-    /// `GET /patroni` of another member; there is no reply when anything on the way is broken.
+    /// Simulates `GET /patroni`. There is no reply if the network or the other agent fails.
     func ask(_ from: Int, _ name: MemberName, _ reply: @escaping (PeerAnswer?) -> Void) {
         request(from, name) { [self] to, life, agent in
             lastQuestion += 1
@@ -173,12 +173,12 @@ extension World {
     ) {
         guard let reply = questions.removeValue(forKey: question), !lives[life].isDead else { return }
         let page = JSON.object(StatusPage.json(snapshot, now: members[to].clock.local(now)))
-        // A member that reports no WAL positions counts as silent, as for MemberClient.
+        // A member that reports no LSN is treated as unreachable, as in MemberClient.
         let answer = page["xlog"]?.object == nil ? nil : PeerAnswer(statusPage: page)
         send(from: to, to: from) { reply(answer) }
     }
 
-    /// `POST /failsafe` of another member, tried again every second until a reply arrives.
+    /// Simulates `POST /failsafe`, which is retried every second until a reply arrives.
     func askFailsafe(
         _ from: Int, _ name: MemberName, _ notice: FailsafeNotice, until end: Moment,
         _ reply: @escaping (FailsafeReply.Answer) -> Void
@@ -202,7 +202,7 @@ extension World {
         }
     }
 
-    /// `GET /heartbeat` of another member.
+    /// Simulates `GET /heartbeat`.
     func askWhomItHears(_ from: Int, _ name: MemberName, _ reply: @escaping @Sendable (MemberName?) -> Void) {
         request(from, name) { [self] to, life, agent in
             Task { @Sendable in
@@ -212,7 +212,7 @@ extension World {
         }
     }
 
-    /// `POST /heartbeat` of another member.
+    /// Simulates `POST /heartbeat`.
     func sendHeartbeat(
         _ from: Int, _ name: MemberName, of leader: MemberName, on version: KeyVersion?,
         _ reply: @escaping @Sendable (HeartbeatAnswer?) -> Void
@@ -227,7 +227,7 @@ extension World {
 
     func sendFarewell(_ from: Int, _ name: MemberName, of leader: MemberName) {
         guard let to = members.firstIndex(where: { $0.name == name }) else { return }
-        // The connection belongs to this agent: its successor doesn't receive the message.
+        // The connection belongs to the current agent, so a restarted one does not receive the message.
         let life = members[to].life
         send(from: from, to: to) { [self] in
             guard let life, members[to].life === life, !life.isDead, !life.isFrozen, let agent = life.agent else {
@@ -253,7 +253,7 @@ extension World {
         var isAnswered = false
     }
 
-    /// Sends a message between members; nothing happens when it is lost.
+    /// Sends a message between members. A lost message has no effect.
     private func send(from: Int, to: Int, _ arrive: @escaping () -> Void) {
         guard network.isOpen(.member(from), .member(to)) else { return }
         let delay = chance.duration(.microseconds(200)...(.milliseconds(2)))

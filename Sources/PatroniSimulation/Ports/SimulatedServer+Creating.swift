@@ -1,4 +1,4 @@
-// Data directories of model servers: created, copied, compared, rewound.
+// Creates, clones, compares and rewinds the data directories of model servers.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -47,7 +47,7 @@ extension SimulatedServer {
         try await copy(from)
     }
 
-    /// The copy program continues when the agent dies, and ends when it is cancelled.
+    /// Takes a base backup. It continues if the agent dies, and it ends if it is cancelled.
     private func copy(_ from: ServerID) async throws(JobFailure) {
         if isStalled { throw JobFailure("nothing can be written") }
         try model { fleet throws(ModelFailure) in try fleet.beginCopy(on: id, at: world.now) }
@@ -81,8 +81,8 @@ extension SimulatedServer {
         await rewind(from: world.fleet.server(named: leader.name))
     }
 
-    /// Nothing tells whether a remote primary has written a checkpoint since its promotion, so it is asked to write
-    /// one.
+    /// There is no way to determine whether a remote primary has written a checkpoint since its promotion, so one is
+    /// requested.
     func rewind(from remote: RemoteSource) async -> RewindOutcome {
         let other = server(of: remote)
         if let other, !world.fleet.isReachable(other, from: id) || !world.fleet.checkpoint(other, at: world.now) {

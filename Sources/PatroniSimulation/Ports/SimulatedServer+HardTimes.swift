@@ -1,4 +1,5 @@
-// A model server may refuse its agent's login, or have much WAL to replay before a promotion ends.
+// Simulates a server that rejects its agent's credentials, or that has a lot of WAL to replay before a promotion
+// completes.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -8,14 +9,14 @@ import PatroniSupport
 extension SimulatedServer {
     static let refusal = LoginRefusal(.login, "FATAL: password authentication failed")
 
-    /// Neither fault has an effect in a history with a ``Spoil``.
+    /// Neither condition applies in a history with an ``InjectedBug``.
     private var hasHardTimes: Bool { world.plan.spoil == nil }
     var isRefusing: Bool { hasHardTimes && world.members[member].reasonsToRefuse > 0 }
-    /// How long a promotion replays WAL first. The replay continues whatever happens to the agent.
+    /// How long a promotion replays WAL first. The replay continues regardless of what happens to the agent.
     var replayTime: Duration { hasHardTimes ? world.members[member].replayTakes : .zero }
     var isPromoting: Bool { world.fleet[id].phase.isPromoting }
 
-    /// The model's status, with a refused login and the progress of a long replay.
+    /// The model's status, adjusted for a rejected login and for the progress of a long replay.
     var status: ServerStatus {
         let status = world.fleet.status(of: id)
         guard case .running(var running) = status else { return status }

@@ -1,4 +1,4 @@
-// Starting, stopping and promoting a model server, as the real module does it.
+// Starts, stops and promotes a model server in the same way as the real implementation.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -15,7 +15,7 @@ extension SimulatedServer {
 
     func tell(_ text: @autoclosure () -> String) { world.trace.say(world.now, .member(member), text()) }
 
-    // MARK: starting
+    // MARK: Starting
 
     func start(_ start: ServerStart, timeout: Duration) async throws(JobFailure) {
         await work(.milliseconds(20)...(.milliseconds(400)))
@@ -63,7 +63,7 @@ extension SimulatedServer {
         throw JobFailure("PostgreSQL was stopped again")
     }
 
-    // MARK: stopping
+    // MARK: Stopping
 
     func stop(_ mode: StopMode, by deadline: Moment?) async throws(JobFailure) {
         world.fleet.advance(to: world.now)
@@ -72,11 +72,11 @@ extension SimulatedServer {
         world.happened(.stopOrdered(member))
         tell("PostgreSQL is stopped, \(mode.rawValue)")
         world.fleet.stop(id, mode, takes: world.stopTime(), at: world.now)
-        // An immediate stop doesn't wait for the disk.
+        // An immediate stop does not wait for the disk.
         if mode == .immediate, isStalled, !world.fleet[id].isFrozen { world.putDown(member) }
         let now = time.now
         let end = deadline ?? now + .seconds(100_000)
-        // Stopped processes (SIGSTOP) obey no order; unless nothing is to be saved, they get some time to continue.
+        // Processes stopped by SIGSTOP cannot shut down. Unless the stop is immediate, they get some time to resume.
         let patience = mode == .immediate ? .milliseconds(250) : StopSupervision.patience
         let isGone = { world.fleet[id].phase == .stopped }
         if await until(min(now + patience, end), isGone) { return noteStopped() }
@@ -91,7 +91,7 @@ extension SimulatedServer {
 
     private func noteStopped() { world.trace.note(world.now, .member(member), "stopped") }
 
-    // MARK: changing roles
+    // MARK: Role changes
 
     func promote(
         _ claim: TimelineClaim, by deadline: Moment, onSignalled: @Sendable () async -> Void
@@ -132,7 +132,7 @@ extension SimulatedServer {
         guard isWritten, world.fleet[id].hasPostmaster else { throw JobFailure("the checkpoint was not written") }
     }
 
-    /// Each process gets its own signal, one after another, so two orders at the same time can mix.
+    /// Each process is signalled separately, so a concurrent suspend and resume can interleave.
     func suspend() async {
         setHeld(true)
         await take(.microseconds(100)...(.milliseconds(5)))
@@ -160,7 +160,7 @@ extension SimulatedServer {
         await take(.microseconds(300)...(.milliseconds(3)))
         world.fleet.advance(to: world.now)
         if world.fleet.isReachable(server, from: id) { return true }
-        // A closed port answers at once; otherwise the attempt lasts until the deadline.
+        // A closed port fails immediately. Otherwise the attempt lasts until the deadline.
         if world.fleet[server].hasPostmaster || !world.network.isOpen(.member(member), .member(server.index)) {
             await time.sleep(until: deadline)
         }

@@ -1,4 +1,4 @@
-// A member's PostgreSQL as its agent sees it: the model fleet, with the time that queries and operations take.
+// A member's PostgreSQL as seen by its agent: the model fleet plus the latency of queries and operations.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -20,36 +20,36 @@ struct SimulatedServer: AllServerCapabilities {
 
     func global(_ deadline: Moment) -> Moment { world.members[member].clock.global(deadline) }
 
-    /// Waits a while; false when the task was cancelled meanwhile.
+    /// Waits for a random time in `span`. Returns false if the task was cancelled or the agent died.
     func pass(_ span: ClosedRange<Duration>) async -> Bool {
         let delay = world.chance.duration(span)
         await world.sleep(own, until: world.now + delay)
         return !Task.isCancelled && !own.isDead
     }
 
-    /// Waits a while, even when the task is cancelled.
+    /// Waits for a random time in `span`, even if the task is cancelled.
     func take(_ span: ClosedRange<Duration>) async { await world.pass(own, world.chance.duration(span)) }
 
-    /// Continues however long it takes: an operation that writes can't be cancelled, and the disk may stand still.
+    /// Simulates a disk write, which cannot be cancelled and does not complete while the disk is stalled.
     func work(_ span: ClosedRange<Duration>) async {
         await take(span)
         while isStalled, !own.isDead { await world.pass(own, .milliseconds(500)) }
     }
 
-    /// Checks the task's permission right before a change.
+    /// Checks the job's permission immediately before a change.
     func ask(asPrimary: Bool = false) throws(JobFailure) {
         if own.isDead { throw JobFailure("the agent is gone") }
         if let refusal = Permission.current.refusal(at: time.now, asPrimary: asPrimary) { throw JobFailure(refusal) }
     }
 
-    /// An operation on the disk doesn't return while the disk stands still.
+    /// Waits for as long as the disk is stalled, as a disk operation would.
     private func untilDiskWorks() async {
         while isStalled, !own.isDead, !Task.isCancelled {
             await world.sleep(own, until: world.now + .milliseconds(500))
         }
     }
 
-    /// Waits until `isSo` is true; false at the deadline or when the task was cancelled.
+    /// Waits until `condition` is true. Returns false at the deadline or if the task was cancelled.
     func until(_ deadline: Moment, _ isSo: () -> Bool) async -> Bool {
         let end = global(deadline)
         while !own.isDead {
@@ -63,7 +63,7 @@ struct SimulatedServer: AllServerCapabilities {
         return false
     }
 
-    // MARK: looking
+    // MARK: Monitoring
 
     func observe(leaderTimeline: Timeline?, by deadline: Moment) async -> ServerLook {
         await take(.microseconds(300)...(.milliseconds(3)))
@@ -126,10 +126,10 @@ struct SimulatedServer: AllServerCapabilities {
         }
     }
 
-    /// Nil for an archive: it has no server to stream from.
+    /// Returns nil for an archive, which has no server to stream from.
     func server(of remote: RemoteSource) -> ServerID? { remote.hasServer ? world.remote : nil }
 
-    // MARK: the synchronous standbys
+    // MARK: Synchronous standbys
 
     func setSynchronousNames(_ names: SynchronousStandbyNames, by deadline: Moment) async throws(JobFailure) {
         let text: String? = if case .managed(let text) = names { text } else { nil }
@@ -147,7 +147,8 @@ struct SimulatedServer: AllServerCapabilities {
     private func write(names text: String?) async throws(JobFailure) {
         let before = world.fleet[id].names
         if isStalled { throw JobFailure("the configuration can't be written") }
-        // Reports show the new names at once; each process of the server follows when it reads its files.
+        // Queries report the new names immediately, but each server process applies them only when it rereads its
+        // configuration.
         let takes = world.chance.duration(.zero...(.milliseconds(80)))
         let busy = world.chance.chance(10) ? world.chance.duration(.seconds(1)...(.seconds(40))) : .zero
         try model { fleet throws(ModelFailure) in
@@ -163,18 +164,18 @@ struct SimulatedServer: AllServerCapabilities {
         }
     }
 
-    /// Whether commits no longer wait for all standbys that they waited for before.
+    /// Returns whether commits no longer wait for all of the standbys that they waited for before.
     static func isLooser(_ text: String?, than before: String?) -> Bool {
         guard let before = SynchronousNames(parsing: before ?? ""), let after = SynchronousNames(parsing: text ?? "")
         else { return false }
         return after.count < before.count || before.names.contains { !after.names.contains($0) }
     }
 
-    // MARK: operations with little effect on the model
+    // MARK: Operations with little effect on the model
 
     func apply(_ settings: PostgresSettings, cluster: ClusterSettings, force: Bool) async {
-        // The guards hear of the beginning of maintenance mode before the files are written; of its end they hear in a
-        // turn.
+        // The guards are notified of the start of maintenance mode before the files are written. They are notified of
+        // its end during an HA cycle.
         if cluster.isPaused { (own.isPaused, world.members[own.member].wasPaused) = (true, true) }
         await world.pass(own, .milliseconds(5))
         await untilDiskWorks()

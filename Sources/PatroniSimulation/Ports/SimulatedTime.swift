@@ -18,7 +18,7 @@ struct SimulatedTime: TimeSource {
 
     func alarm(at deadline: Moment, _ ring: @escaping @Sendable () -> Void) -> Alarm {
         let own = own
-        // A dead agent's clock moves only while it waits.
+        // A dead agent's clock advances only while it waits.
         if own.isDead { return sleeper(deadline, ring) }
         let number = world.setAlarm(own, at: world.members[own.member].clock.global(deadline), ring)
         return Alarm { [world, life] in _ = world.lives[life].redeem(number) }

@@ -1,11 +1,11 @@
-// Data directories: created, copied, compared, rewound, removed.
+// Creates, clones, compares, rewinds and removes model data directories.
 
 import PatroniClusterModel
 import PatroniHA
 import PatroniSupport
 
 extension ModelFleet {
-    /// initdb: a new database, shut down cleanly.
+    /// Simulates initdb, which creates a new, cleanly shut down database.
     package mutating func createDatabase(on id: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard servers[id.index].files == nil else { throw ModelFailure("the data directory is not empty") }
@@ -22,7 +22,7 @@ extension ModelFleet {
         servers[id.index].track.restart(at: now, start)
     }
 
-    /// Begins a copy: until it is finished the directory is unusable.
+    /// Starts a base backup. The directory is unusable until it finishes.
     package mutating func beginCopy(on id: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard servers[id.index].phase == .stopped, servers[id.index].files == nil else {
@@ -31,7 +31,7 @@ extension ModelFleet {
         servers[id.index].hasDebris = true
     }
 
-    /// pg_basebackup with the WAL that was written meanwhile.
+    /// Completes a base backup, including the WAL that was written during it.
     package mutating func finishCopy(on id: ServerID, from source: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard isReachable(source, from: id), let theirs = servers[source.index].files else {
@@ -57,7 +57,7 @@ extension ModelFleet {
         servers[index].track.restart(at: now, files.log.end)
     }
 
-    /// Removes the directory's content, whatever it is.
+    /// Removes the contents of the data directory unconditionally.
     package mutating func removeData(on id: ServerID, at moment: Moment) throws(ModelFailure) {
         advance(to: moment)
         guard servers[id.index].phase == .stopped else { throw ModelFailure("the server is running") }
@@ -66,16 +66,16 @@ extension ModelFleet {
         servers[id.index].slots = []
     }
 
-    /// Whether a connection from one server's machine reaches the other server, and is accepted.
+    /// Returns whether a connection from the host of `other` reaches `server` and is accepted.
     package func isReachable(_ server: ServerID, from other: ServerID) -> Bool {
         servers[server.index].phase.isOpen && !servers[server.index].isFrozen
             && (server == other || areLinked(server.index, other.index))
     }
 
-    // MARK: divergence
+    // MARK: Divergence
 
-    /// Compares as the agent does: its own control data or progress with the leader's timeline and history. A crashed primary
-    /// first recovers, which adds a WAL record of its own.
+    /// Compares the server's control data or replay progress with the leader's timeline history, as the agent does. A
+    /// crashed primary first runs crash recovery, which adds a WAL record of its own.
     package mutating func divergence(of id: ServerID, from leader: ServerID, at moment: Moment) -> Divergence {
         advance(to: moment)
         guard let local = localPosition(id.index) else {
@@ -109,7 +109,7 @@ extension ModelFleet {
         }
     }
 
-    /// Compares the bytes of both servers' WAL, as long as the leader has them.
+    /// Compares the WAL contents of both servers, provided that the leader still has that WAL.
     private func bytes(of part: SharedLog, _ index: Int, _ leader: Int) -> LogComparison {
         guard let mine = servers[index].files?.log, let theirs = servers[leader].files?.log,
             servers[leader].keptFrom < part.end
@@ -117,7 +117,7 @@ extension ModelFleet {
         return mine.commonEnd(with: theirs) >= part.end ? .equal : .different(at: part.begin)
     }
 
-    /// Removes WAL that was received but not replayed, unless the leader has it, too.
+    /// Removes WAL that was received but not replayed, unless the leader has it too.
     private mutating func removeForeignLog(after local: LocalPosition, _ index: Int, _ leader: Int) {
         guard let mine = servers[index].files?.log, let theirs = servers[leader].files?.log,
             mine.timeline > local.timeline
@@ -143,8 +143,8 @@ extension ModelFleet {
         return servers[index].files.flatMap { LocalPosition(controlData(of: $0)) }
     }
 
-    /// Crash recovery in single-user mode. It ends with a checkpoint, also on a former standby: no other server has that
-    /// record.
+    /// Runs crash recovery in single-user mode. It ends with a checkpoint even on a former replica, and no other server
+    /// has that record.
     private mutating func recoverAlone(_ index: Int) -> Bool {
         guard let files = servers[index].files, servers[index].isWorking, !files.hasBackupLabel else { return false }
         if files.log.writer != servers[index].ownWriter {
@@ -159,7 +159,7 @@ extension ModelFleet {
     }
 
     func controlData(of files: ModelFiles) -> ControlData {
-        // In a copy that was never started, the control data describe its source.
+        // In a base backup that was never started, the control data describes its source.
         let isUnstarted = files.hasBackupLabel && files.state == .inProduction
         return ControlData(
             systemIdentifier: files.identifier, state: isUnstarted ? .startingUp : files.state,
@@ -168,10 +168,10 @@ extension ModelFleet {
             minimumRecoveryTimeline: files.minimumRecoveryTimeline, allowsRewind: true)
     }
 
-    // MARK: rewinding
+    // MARK: Rewinding
 
-    /// The state after pg_rewind: WAL that the leader never had is gone, and the server accepts connections only after it has
-    /// replayed up to the leader's end.
+    /// Simulates pg_rewind. WAL that the leader never had is removed, and the server accepts connections only after it
+    /// has replayed up to the end of the leader's WAL.
     package mutating func rewind(_ id: ServerID, from leader: ServerID, at moment: Moment) -> RewindOutcome {
         advance(to: moment)
         let index = id.index
@@ -189,13 +189,13 @@ extension ModelFleet {
             return .failed("nothing gets written", isFinal: false)
         }
         if theirs.checkpointTimeline == mine.checkpointTimeline {
-            // pg_rewind compares the timeline numbers in both control data and sees no difference.
+            // pg_rewind compares the timeline IDs in the two control files and finds no difference.
             return theirs.checkpointTimeline == theirs.log.timeline
                 ? .failed("our timeline has the same number as the leader's", isFinal: true)
                 : .notNow("leader has not run a checkpoint yet")
         }
         if theirs.checkpointTimeline != theirs.log.timeline {
-            // The leader's control data are from before its promotion: pg_rewind sees no difference.
+            // The leader's control file predates its promotion, so pg_rewind finds no difference.
             return .rewound
         }
         if mine.log.apparentCommonEnd(with: theirs.log) > mine.log.commonEnd(with: theirs.log) {

@@ -1,10 +1,10 @@
-// The flow of WAL: primaries write, standbys receive and confirm, commits are acknowledged.
+// Models the flow of WAL: primaries write it, replicas receive and confirm it, and commits are acknowledged.
 
 import PatroniClusterModel
 
 extension ModelFleet {
-    /// Advances all servers to a moment before which no event is due. Reads through spans where possible: an array returns a copy
-    /// of a server, which is large.
+    /// Advances all servers to `target`, before which no event must be due. It reads through spans where possible,
+    /// because an array subscript copies the large server value.
     mutating func flow(to target: Int64) {
         let passed = target - now
         guard passed > 0 else { return }
@@ -26,7 +26,7 @@ extension ModelFleet {
         UInt64(Double(rate) * Double(passed) / 1e9)
     }
 
-    /// The application writes, but each client waits for its commit.
+    /// Simulates the application's writes. Each client waits for its commit before writing more.
     private mutating func write(_ index: Int, _ passed: Int64) {
         guard servers[index].isWorking, servers[index].files != nil else { return }
         let own = servers[index].end
@@ -42,7 +42,7 @@ extension ModelFleet {
         if end.rawValue > servers[index].keptFrom.rawValue + settings.keptLog { recycle(index) }
     }
 
-    /// How far commits could be acknowledged with the present connections; nil: no commit can be.
+    /// Returns the LSN up to which commits could be acknowledged with the current connections, or nil if none can be.
     private func acknowledgeable(_ index: Int) -> LSN? {
         if !servers[index].commitsWait { return LSN(.max) }
         let found = confirmed(index) { sender in
@@ -51,8 +51,8 @@ extension ModelFleet {
         return max(found ?? .zero, acknowledged(on: index))
     }
 
-    /// The position up to which PostgreSQL acknowledges commits; nil: none. When commits wait but no standby is named, nothing
-    /// releases them.
+    /// Returns the LSN up to which PostgreSQL acknowledges commits, or nil if it acknowledges none. If commits are
+    /// synchronous but no standby is named, nothing releases them.
     func confirmed(_ index: Int, _ position: (ModelSender) -> LSN) -> LSN? {
         guard servers[index].commitsWait else { return LSN(.max) }
         return servers[index].rule.isNobody
@@ -92,7 +92,7 @@ extension ModelFleet {
         take(index, from: source, upTo: end)
     }
 
-    /// While a server stands still, its kernel continues to receive, as much as a connection's buffers hold.
+    /// Buffers WAL for a frozen server. Its kernel keeps receiving until the connection's buffers are full.
     private mutating func collect(_ index: Int) {
         guard let number = servers[index].receiver.connection, let source = servers[index].upstream?.index,
             !servers[source].isFrozen, link(source, index).isOpen,
@@ -105,7 +105,7 @@ extension ModelFleet {
         if target > own { servers[index].receiver.unread = log.upTo(target) }
     }
 
-    /// The server runs again and reads what has arrived.
+    /// Reads the buffered WAL after the server has resumed.
     mutating func readCollected(_ index: Int) {
         guard servers[index].isWorking, let unread = servers[index].receiver.unread else { return }
         servers[index].receiver.unread = nil
@@ -128,7 +128,7 @@ extension ModelFleet {
         if servers[index].replay(), servers[index].phase == .recovering { becomeConsistent(index) }
     }
 
-    /// The standbys' replies arrive at the upstream.
+    /// Delivers the replicas' feedback to their upstream.
     private mutating func confirm(_ index: Int) {
         guard !servers[index].isFrozen else { return }
         for place in servers[index].senders.indices {
@@ -140,14 +140,15 @@ extension ModelFleet {
         }
     }
 
-    /// Acknowledges the commits whose rule is met. An acknowledgement is final.
+    /// Acknowledges the commits that satisfy the synchronous replication rule. An acknowledgement is final.
     mutating func acknowledge(_ index: Int) {
         guard servers[index].isWorking, let branch = servers.span[index].files?.log.branch,
             let found = confirmed(index, { $0.flushed })
         else { return }
         let position = min(found, branch.end)
         let writer = branch.writer.number
-        // A standby that confirms may not have reached the new timeline's WAL yet; there is no commit at its beginning.
+        // A confirming standby might not have reached the new timeline yet, and there is no commit at the start of a
+        // timeline.
         guard position > ledger[writer].acknowledged, position > branch.start else { return }
         ledger[writer].acknowledged = position
         if isPromising, servers[index].isSynchronous, !ledger[writer].isGivenUp {
@@ -155,7 +156,7 @@ extension ModelFleet {
         }
     }
 
-    /// Removes old WAL segments, except those that slots keep (max_slot_wal_keep_size is off).
+    /// Removes old WAL segments, except those that slots retain (max_slot_wal_keep_size is disabled).
     mutating func recycle(_ index: Int) {
         let end = servers[index].end.rawValue
         guard end > settings.keptLog else { return }

@@ -1,16 +1,17 @@
-// A server's life cycle: start, promotion, stop, crash, standstill.
+// The lifecycle of a model server: start, promotion, stop, crash and freeze.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension ModelFleet {
-    /// Sizes of WAL records; it only matters that they are not zero.
+    /// The sizes of WAL records. It matters only that they are not zero.
     static let checkpointRecord: UInt64 = 120
     static let endOfRecoveryRecord: UInt64 = 56
 
-    // MARK: starting
+    // MARK: Starting
 
-    /// Starts the postmaster; it accepts connections after `takes`, a standby when it is consistent.
+    /// Starts the postmaster. It accepts connections after `takes`, and a replica additionally waits until it is
+    /// consistent.
     package mutating func start(
         _ id: ServerID, as role: ServerRole, takes: Duration, at moment: Moment
     ) throws(ModelFailure) {
@@ -56,7 +57,8 @@ extension ModelFleet {
         }
         servers[index].files?.replayed = files.log.end
         if files.log.writer != servers[index].ownWriter {
-            // A standby's WAL continues without a promotion: the same timeline gets another writer.
+            // A replica that starts as a primary without a promotion continues the same timeline with a different
+            // writer.
             beginBranch(index, files.log.timeline)
         }
         servers[index].phase = .primary
@@ -70,15 +72,15 @@ extension ModelFleet {
         servers[index].phase = .standby
     }
 
-    // MARK: promoting
+    // MARK: Promoting
 
-    /// - Parameter timeline: the new timeline, unless the server knows a newer or equal one; nil: the one after all that it
-    ///   knows.
+    /// Starts a promotion to `timeline`. If that is nil, or if the server has already seen an equal or newer timeline,
+    /// it uses the one after the newest that it has seen.
     package mutating func promote(
         _ id: ServerID, to timeline: Timeline? = nil, takes: Duration, at moment: Moment
     ) throws(ModelFailure) {
         advance(to: moment)
-        // A second order has no further effect.
+        // A second request has no further effect.
         if case .promoting = servers[id.index].phase { return }
         guard servers[id.index].phase == .standby else { throw ModelFailure("only a running standby can be promoted") }
         servers[id.index].phase = .promoting(until: now + takes.inNanoseconds)
@@ -117,10 +119,10 @@ extension ModelFleet {
         return ModelWriter(ledger.count - 1)
     }
 
-    // MARK: stopping
+    // MARK: Stopping
 
-    /// Fast and smart: no more writes from now on, the shutdown checkpoint after `takes`; then a primary waits for its
-    /// streaming standbys. A server that stands still obeys when it runs again.
+    /// In fast and smart mode, writes stop immediately and the shutdown checkpoint follows after `takes`. A primary
+    /// then waits for its streaming replicas. A frozen server handles the request when it resumes.
     package mutating func stop(_ id: ServerID, _ mode: StopMode, takes: Duration, at moment: Moment) {
         advance(to: moment)
         guard servers[id.index].isWorking else {
@@ -160,7 +162,7 @@ extension ModelFleet {
         }
     }
 
-    /// The process ends, whatever it was doing. Its files stay as they are.
+    /// Terminates the process in any state and leaves its files unchanged.
     mutating func end(_ index: Int) {
         servers[index].phase = .stopped
         servers[index].ordered = nil
@@ -171,15 +173,15 @@ extension ModelFleet {
         topologyChanged()
     }
 
-    /// SIGKILL, or the loss of the machine. Flushed WAL is kept.
+    /// Simulates SIGKILL or the loss of the host. Flushed WAL is preserved.
     package mutating func kill(_ id: ServerID, at moment: Moment) {
         advance(to: moment)
         if servers[id.index].phase != .stopped { end(id.index) }
     }
 
-    // MARK: standing still
+    // MARK: Freezing
 
-    /// SIGSTOP.
+    /// Simulates SIGSTOP and SIGCONT.
     package mutating func setFrozen(_ isFrozen: Bool, _ id: ServerID, at moment: Moment) {
         advance(to: moment)
         servers[id.index].isFrozen = isFrozen
@@ -200,9 +202,9 @@ extension ModelFleet {
         if servers[index].phase != .stopped { carryOut(mode, index, 100_000_000) }
     }
 
-    // MARK: checkpoints
+    // MARK: Checkpoints
 
-    /// A checkpoint of a primary, or a restartpoint of a standby. False while nothing can be written.
+    /// Writes a checkpoint on a primary or a restartpoint on a replica. Returns false if nothing can be written.
     package mutating func checkpoint(_ id: ServerID, at moment: Moment) -> Bool {
         advance(to: moment)
         guard servers[id.index].phase.isOpen, servers[id.index].isWorking else { return false }
@@ -225,9 +227,10 @@ extension ModelFleet {
 
     // MARK: synchronous_standby_names
 
-    /// Reports show the new names at once. The standbys that commits wait for change after `takes`, because every process of
-    /// the server reads its files by itself. Whether commits wait at all changes when the checkpointer reads its files: it
-    /// is `busy` with a checkpoint for so long, unless its end is known already.
+    /// Sets synchronous_standby_names. Queries report the new value immediately. The set of standbys that commits wait
+    /// for changes after `takes`, because every server process rereads the configuration by itself. Whether commits
+    /// wait at all changes only when the checkpointer rereads it. The checkpointer is occupied with a checkpoint for
+    /// `busy`, unless its reload is already scheduled.
     package mutating func setNames(
         _ names: String?, on id: ServerID, takes: Duration = .zero, busy: Duration = .zero, at moment: Moment
     ) throws(ModelFailure) {

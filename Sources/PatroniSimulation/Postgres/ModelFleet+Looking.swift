@@ -1,4 +1,4 @@
-// What the servers report: pg_controldata, the status query, pg_stat_replication.
+// The status that model servers report: pg_controldata, the status query and pg_stat_replication.
 
 import PatroniClusterModel
 import PatroniHA
@@ -16,12 +16,12 @@ package struct ModelStream: Sendable, Hashable {
 extension ModelFleet {
     package func directory(of id: ServerID) -> DataDirectory {
         let server = servers[id.index]
-        // An agent removes what a killed copy program has left.
+        // An agent removes the remains of a killed base backup.
         if server.hasDebris { return .empty }
         return server.files.map { .holds(controlData(of: $0)) } ?? .empty
     }
 
-    /// A server that stands still doesn't answer; the caller adds the time that it takes to notice.
+    /// A frozen server does not respond. The caller adds the time that it takes to detect that.
     package func status(of id: ServerID) -> ServerStatus {
         let server = servers[id.index]
         guard server.hasPostmaster, let files = server.files else { return .stopped }
@@ -56,7 +56,7 @@ extension ModelFleet {
         servers[id.index].replayStalledAt = isStalled ? servers[id.index].files?.replayed : nil
     }
 
-    /// The connected standbys; nil when the server doesn't answer.
+    /// Returns the connected replicas, or nil if the server does not respond.
     package func streams(of id: ServerID) -> [ModelStream]? {
         let server = servers[id.index]
         guard server.phase.isOpen, !server.isFrozen else { return nil }
@@ -68,7 +68,7 @@ extension ModelFleet {
         }
     }
 
-    /// Nil on a standby, and when the server doesn't answer.
+    /// Returns nil on a replica and if the server does not respond.
     package func synchronousStatus(of id: ServerID) -> SynchronousStatus? {
         guard servers[id.index].phase == .primary, let streams = streams(of: id) else { return nil }
         return SynchronousStatus(
@@ -91,14 +91,14 @@ extension ModelFleet {
         return ShutdownCheckpoint(location: files.checkpoint)
     }
 
-    /// Where the timeline of a running server began; nil on the first one.
+    /// Returns the start of a running server's timeline, or nil on the first timeline.
     package func beginning(of id: ServerID) -> TimelineHistory.Row? {
         let server = servers[id.index]
         guard server.phase.isOpen, !server.isFrozen, let log = server.files?.log else { return nil }
         return log.history.rows.last { $0.timeline < log.timeline }
     }
 
-    /// Nil when the server has no history file of that timeline.
+    /// Returns nil if the server has no history file for that timeline.
     package func history(of timeline: Timeline, on id: ServerID) -> TimelineHistory? {
         guard let log = servers[id.index].files?.log, log.timeline == timeline else { return nil }
         return log.history

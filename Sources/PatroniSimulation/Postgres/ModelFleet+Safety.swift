@@ -10,20 +10,20 @@ package struct ModelCommit: Sendable, Hashable {
 }
 
 extension ModelFleet {
-    /// Whether the server accepts writes and, if nothing changed, would acknowledge them at some time.
+    /// Returns whether the server accepts writes and would eventually acknowledge them if nothing changed.
     package func canCommit(on id: ServerID) -> Bool {
         let server = servers[id.index]
         guard server.phase == .primary, server.isWorking else { return false }
         return confirmed(id.index) { isFlowing($0, from: id.index) ? LSN(.max) : .zero } == LSN(.max)
     }
 
-    /// Whether commits wait for standbys, also when none is named.
+    /// Returns whether commits wait for synchronous standbys, even if none is named.
     package func commitsWait(on id: ServerID) -> Bool { servers[id.index].commitsWait }
 
-    /// Whether the server accepts writes; it may still not acknowledge their commits.
+    /// Returns whether the server accepts writes. It might still not acknowledge their commits.
     package func acceptsWrites(on id: ServerID) -> Bool { servers[id.index].phase == .primary }
 
-    /// The promised commits that `id` does not hold: what would be lost if it led now.
+    /// Returns the guaranteed commits that `id` does not have, which would be lost if it became the leader.
     package func lostCommits(on id: ServerID) -> [LostCommits] {
         servers[id.index].files.map { lostCommits(in: $0.log) } ?? []
     }
@@ -39,14 +39,15 @@ extension ModelFleet {
         return lost
     }
 
-    /// Withdraws the promise for all commits acknowledged so far, as when the operator gives up members or the mode.
+    /// Withdraws the durability guarantee for all commits acknowledged so far, as when the operator abandons members or
+    /// synchronous mode.
     package mutating func forgetPromises() {
         for number in ledger.indices { ledger[number].promised = .zero }
         for index in servers.indices { servers[index].isSynchronous = false }
     }
 
-    /// An operator has made `id` the leader: commits that it lacks are given up, also those that the former leader
-    /// acknowledges until it learns of the change.
+    /// Withdraws the guarantee for the commits that `id` lacks, after an operator has made it the leader. This includes
+    /// commits that the former leader acknowledges until it detects the change.
     package mutating func giveUpWhatIsMissing(on id: ServerID) {
         guard let log = servers[id.index].files?.log else { return }
         for number in ledger.indices where ModelWriter(number) != servers[id.index].ownWriter {
@@ -56,13 +57,13 @@ extension ModelFleet {
         }
     }
 
-    /// The server has taken over the promise: commits that it acknowledges from now on are promised. A leader that
-    /// doesn't know yet that the operator has turned synchronous mode on promises nothing.
+    /// Guarantees the commits that this server acknowledges from this point on. A leader that has not yet detected that
+    /// synchronous mode was enabled guarantees nothing.
     package mutating func markSynchronous(_ id: ServerID) { servers[id.index].isSynchronous = isPromising }
 
-    // MARK: single commits
+    // MARK: Individual commits
 
-    /// Makes one commit, waiting or acknowledged; nil when the server doesn't accept it.
+    /// Makes one commit, which is either waiting or acknowledged. Returns nil if the server does not accept it.
     package mutating func commit(on id: ServerID, bytes: UInt64 = 200, at moment: Moment) -> ModelCommit? {
         advance(to: moment)
         guard servers[id.index].phase == .primary, servers[id.index].isWorking, let log = servers[id.index].files?.log

@@ -1,10 +1,10 @@
-// Connections between standbys and their upstreams: how they are made and lost.
+// Establishes and drops the replication connections between replicas and their upstreams.
 
 import PatroniClusterModel
 import PatroniSupport
 
 extension ModelFleet {
-    /// Whether messages of its upstream arrive at the standby `index`.
+    /// Returns whether the replica `index` receives messages from its upstream.
     func hears(_ index: Int) -> Bool {
         guard let number = servers[index].receiver.connection, let source = servers[index].upstream?.index else {
             return false
@@ -13,21 +13,21 @@ extension ModelFleet {
             && servers[source].senders.contains { $0.number == number }
     }
 
-    /// Whether the standby's replies arrive at the upstream.
+    /// Returns whether the upstream receives the replica's feedback.
     func answers(_ sender: ModelSender, of index: Int) -> Bool {
         let standby = sender.standby
         return servers[standby].receiver.connection == sender.number && servers[standby].phase.hasReceiver
             && !servers[standby].isFrozen && !servers[index].isFrozen && link(standby, index).isOpen
     }
 
-    /// Whether WAL arrives at the standby and its confirmation comes back.
+    /// Returns whether WAL reaches the replica and its confirmation reaches the upstream.
     func isFlowing(_ sender: ModelSender, from index: Int) -> Bool {
         answers(sender, of: index) && link(index, sender.standby).isOpen && servers[sender.standby].isWorking
     }
 
     func roundTrip(_ one: Int, _ other: Int) -> Int64 { link(one, other).latency + link(other, one).latency }
 
-    /// The standby's upstream, if it answers and has the same database.
+    /// Returns the replica's upstream if it is reachable and has the same system identifier.
     private func reachableUpstream(_ index: Int) -> Int? {
         guard let source = servers[index].upstream?.index, source != index, servers[index].phase.hasReceiver,
             servers[source].phase.isOpen, !servers[source].isFrozen, !servers[index].isFrozen,
@@ -37,8 +37,8 @@ extension ModelFleet {
         return source
     }
 
-    /// A receiver fetches the history files before it asks for WAL, even if it gets none: a later promotion then uses no
-    /// timeline number that is taken.
+    /// Returns a newer timeline of the upstream, if any. A WAL receiver fetches history files before it requests WAL,
+    /// even if it then receives none, so a later promotion does not reuse a timeline ID.
     func newTimeline(for index: Int) -> Timeline? {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
@@ -47,7 +47,7 @@ extension ModelFleet {
         return theirs.log.timeline
     }
 
-    /// Whether an attempt of the standby to connect would succeed now.
+    /// Returns whether a connection attempt by the replica would currently succeed.
     func canConnect(_ index: Int) -> Bool {
         guard let source = reachableUpstream(index), let mine = servers[index].files,
             let theirs = servers[source].files,
@@ -67,7 +67,8 @@ extension ModelFleet {
         if !mine.log.isBeginning(of: theirs.log),
             mine.log.differsByBeginningOnly(from: theirs.log, firstRecord: Self.endOfRecoveryRecord)
         {
-            // The standby's newest timeline has only its first record, which holds no data: the upstream's WAL replaces it.
+            // The replica's newest timeline has only its first record, which contains no data, so the upstream's WAL
+            // replaces it.
             mine.log = theirs.log.upTo(mine.log.end)
             servers[index].files?.log = mine.log
         }
@@ -84,7 +85,7 @@ extension ModelFleet {
                 isStreaming: mine.log.end >= theirs.log.end))
     }
 
-    /// Closes the standby's connection; its next attempt is at `firstTry`.
+    /// Closes the replica's connection. Its next attempt is at `firstTry`.
     mutating func disconnect(_ index: Int, firstTry: Int64) {
         servers[index].receiver.state = .idle(firstTry: firstTry)
         tidyConnections()
@@ -98,8 +99,8 @@ extension ModelFleet {
         }
     }
 
-    /// When one end has closed a connection the other notices at once, if the network allows it; otherwise by its own time
-    /// limit.
+    /// Drops connections that the other end has closed. A server detects that immediately if the network allows it, and
+    /// by its own timeout otherwise.
     mutating func tidyConnections() {
         for index in servers.indices where !servers[index].isFrozen {
             if let number = servers[index].receiver.connection, let source = servers[index].upstream?.index,
@@ -114,15 +115,15 @@ extension ModelFleet {
         }
     }
 
-    /// Whether all connected standbys have the last record: only then does a stopping primary end.
+    /// Returns whether all connected replicas have the last record. A stopping primary exits only then.
     func isReceivedByAll(_ index: Int) -> Bool {
         let end = servers[index].end
         return servers[index].senders.allSatisfy { $0.flushed >= end }
     }
 
-    // MARK: what the agent changes
+    // MARK: Changes made by the agent
 
-    /// Sets another primary_conninfo and reloads.
+    /// Sets a new primary_conninfo and reloads the configuration.
     package mutating func follow(_ upstream: ServerID?, on id: ServerID, at moment: Moment) {
         advance(to: moment)
         guard servers[id.index].upstream != upstream else { return }
@@ -131,13 +132,13 @@ extension ModelFleet {
         topologyChanged()
     }
 
-    /// A waiting receiver tries to connect at once.
+    /// Makes a waiting WAL receiver try to connect immediately.
     package mutating func nudge(_ id: ServerID, at moment: Moment) {
         advance(to: moment)
         if case .idle = servers[id.index].receiver.state { servers[id.index].receiver.state = .idle(firstTry: now) }
     }
 
-    /// Creates and drops the members' physical slots as wanted.
+    /// Creates and drops the members' physical slots to match the given list.
     package mutating func setSlots(_ wanted: [(name: String, member: MemberName)], on id: ServerID, at moment: Moment) {
         advance(to: moment)
         guard servers[id.index].phase.isOpen, servers[id.index].isWorking else { return }

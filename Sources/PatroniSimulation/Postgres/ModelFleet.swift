@@ -1,13 +1,13 @@
-// All PostgreSQL servers of a simulated cluster, and the connections between them. A value: no clock, no task, no
-// randomness.
+// A model of all PostgreSQL servers of a simulated cluster and of the connections between them. It is a pure value
+// without a clock, tasks or randomness.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// Each change passes the time in. Between two changes all positions move at constant speed, so only the moments of
-/// events (a retry, a time limit, the end of a start) are computed.
+/// Every change takes the current time as an argument. Between two changes all LSNs advance at constant rates, so the
+/// state is computed only at events such as a retry, a timeout or the end of a start.
 package struct ModelFleet: Sendable {
-    /// One direction between two servers.
+    /// One direction of the network link between two servers.
     struct Link: Sendable {
         var isOpen = true
         var latency: Int64 = 1_000_000
@@ -17,17 +17,17 @@ package struct ModelFleet: Sendable {
     package let settings: ModelSettings
     var links: [Link]
     package internal(set) var now: Int64 = 0
-    /// By writer: the position up to which its commits are acknowledged.
+    /// For each writer, the LSN up to which its commits are acknowledged.
     var ledger: [Ledger] = []
-    /// Commits acknowledged from now on are promised to survive, as in synchronous mode.
+    /// Whether newly acknowledged commits are guaranteed to survive, as in synchronous mode.
     package var isPromising = false
     package internal(set) var promotions: [ModelPromotion] = []
-    /// A standby asked for more of a WAL that looks like the continuation of its own and is not. PostgreSQL would have
-    /// mixed them.
+    /// The cases in which a replica requested WAL that only appears to continue its own. Real PostgreSQL would have
+    /// mixed the two.
     package internal(set) var mixings: [ModelMixing] = []
     var connections = 0
     var databases = 0
-    /// The servers' order in which an upstream comes before its standbys.
+    /// The server indexes, ordered so that each upstream precedes its replicas.
     var order: [Int]
     let retry: Int64
     let silence: Int64
@@ -35,7 +35,7 @@ package struct ModelFleet: Sendable {
     struct Ledger: Sendable {
         var acknowledged = LSN.zero
         var promised = LSN.zero
-        /// An operator has let another server lead that didn't have all of these commits.
+        /// Whether an operator has promoted another server that did not have all of these commits.
         var isGivenUp = false
     }
 
@@ -58,7 +58,7 @@ package struct ModelFleet: Sendable {
 
     func areLinked(_ one: Int, _ other: Int) -> Bool { link(one, other).isOpen && link(other, one).isOpen }
 
-    // MARK: the network, as the simulator sets it
+    // MARK: Network
 
     /// Sets one direction of the connection between two servers.
     package mutating func setLink(
@@ -69,7 +69,7 @@ package struct ModelFleet: Sendable {
         tidyConnections()
     }
 
-    // MARK: time
+    // MARK: Time
 
     /// Advances all servers to `moment`.
     package mutating func advance(to moment: Moment) {
@@ -84,7 +84,7 @@ package struct ModelFleet: Sendable {
         flow(to: target)
     }
 
-    /// Events that happen without an order.
+    /// The events that occur without a request from the agent.
     enum Turn {
         case ready
         case promoted
@@ -93,14 +93,14 @@ package struct ModelFleet: Sendable {
         case rule
         case flag
         case connect
-        /// The receiver gets only the history files: the WAL isn't available.
+        /// The WAL receiver fetches only the history files, because the WAL is not available.
         case learn(Timeline)
         case receiverGivesUp
         case senderGivesUp(Int)
         case look
     }
 
-    /// The next event, if no order comes before.
+    /// Returns the next internal event, assuming that no request arrives first.
     private func nextTurn() -> (at: Int64, index: Int, turn: Turn)? {
         var best: (at: Int64, index: Int, turn: Turn)?
         func consider(_ at: Int64, _ index: Int, _ turn: Turn) {
@@ -176,14 +176,14 @@ package struct ModelFleet: Sendable {
         }
     }
 
-    /// When this server's own state may next change without an order; nil: nothing is under way.
+    /// Returns when this server's state might next change without a request, or nil if no transition is in progress.
     package func nextChange(of id: ServerID) -> Moment? {
         if servers[id.index].isFrozen { return nil }
         if servers[id.index].phase == .recovering { return Moment(nanoseconds: now + 100_000_000) }
         return phaseTurn(id.index).map { Moment(nanoseconds: max($0.at, now)) }
     }
 
-    /// Computes the order in which WAL flows.
+    /// Recomputes the order in which WAL flows.
     mutating func topologyChanged() {
         var left = Array(servers.indices)
         var sorted: [Int] = []
@@ -192,7 +192,7 @@ package struct ModelFleet: Sendable {
                 guard servers[index].phase.hasReceiver, let upstream = servers[index].upstream else { return true }
                 return !left.contains(upstream.index)
             }
-            // Standbys in a circle receive nothing from each other, so their order doesn't matter.
+            // Replicas that form a cycle receive nothing from each other, so their order does not matter.
             let next = free.isEmpty ? left : free
             sorted += next
             left.removeAll { next.contains($0) }
@@ -208,13 +208,13 @@ package struct ModelPromotion: Sendable, Hashable {
     package var timeline: Timeline
     package var position: LSN
     package var writer: ModelWriter
-    /// The latest promotion in the cluster, when the promoted server's WAL does not contain it.
+    /// The latest promotion in the cluster, if the promoted server's WAL does not contain it.
     package var missed: ModelWriter?
-    /// Promised commits that the new primary does not have.
+    /// The guaranteed commits that the new primary does not have.
     package var lost: [LostCommits]
 }
 
-/// Acknowledged commits that a server's WAL does not hold.
+/// Acknowledged commits that a server's WAL does not contain.
 package struct LostCommits: Sendable, Hashable {
     package var writer: ModelWriter
     package var from: LSN

@@ -1,14 +1,15 @@
-// The model of a server's WAL: the writer of each part, and where the parts meet.
+// The model of a server's WAL: which writer produced each range, and where the ranges meet.
 
 import PatroniClusterModel
 
-/// Distinguishes two promotions that chose the same timeline number; PostgreSQL itself can't.
+/// Identifies the promotion that wrote a range of WAL. Unlike PostgreSQL, it distinguishes two promotions that chose
+/// the same timeline ID.
 package struct ModelWriter: Sendable, Hashable {
     package let number: Int
     package init(_ number: Int) { self.number = number }
 }
 
-/// Branches in order: the cluster's creation makes the first, every promotion the next.
+/// A sequence of branches. Bootstrapping creates the first, and each promotion adds one.
 package struct ModelLog: Sendable, Hashable {
     package struct Branch: Sendable, Hashable {
         package var writer: ModelWriter
@@ -17,7 +18,7 @@ package struct ModelLog: Sendable, Hashable {
         package var end: LSN
     }
 
-    /// Never empty; each branch begins where the one before it ends.
+    /// The branches. There is at least one, and each starts where the previous one ends.
     package private(set) var branches: [Branch]
 
     package init(writer: ModelWriter, start: LSN) {
@@ -36,7 +37,7 @@ package struct ModelLog: Sendable, Hashable {
         branches.append(Branch(writer: writer, timeline: timeline, start: end, end: end))
     }
 
-    /// Takes over `other` up to `position`, which is never before this WAL's own end.
+    /// Copies `other` up to `position`, which must not precede the end of this WAL.
     mutating func take(_ other: ModelLog, upTo position: LSN) {
         if other.branches.count == branches.count {
             extend(to: min(position, other.end))
@@ -45,7 +46,7 @@ package struct ModelLog: Sendable, Hashable {
         self = other.upTo(position)
     }
 
-    /// The part before `position`. A branch that begins exactly there is not part of it yet.
+    /// Returns the part before `position`. A branch that starts exactly there is excluded.
     func upTo(_ position: LSN) -> ModelLog {
         var cut = self
         while cut.branches.count > 1, cut.branch.start >= position { cut.branches.removeLast() }
@@ -53,14 +54,14 @@ package struct ModelLog: Sendable, Hashable {
         return cut
     }
 
-    /// The WAL without the timelines after this one.
+    /// Returns the WAL without the timelines after `timeline`.
     func upTo(_ timeline: Timeline) -> ModelLog {
         var cut = self
         while cut.branches.count > 1, cut.timeline > timeline { cut.branches.removeLast() }
         return cut
     }
 
-    /// Whether `other` contains all of this WAL at the same positions.
+    /// Returns whether `other` contains all of this WAL at the same LSNs.
     func isBeginning(of other: ModelLog) -> Bool {
         guard branches.count <= other.branches.count else { return false }
         for index in branches.indices {
@@ -72,7 +73,8 @@ package struct ModelLog: Sendable, Hashable {
         return true
     }
 
-    /// Whether the only difference is the first record of the newest timeline, which holds just the time of the promotion.
+    /// Returns whether the only difference is the first record of the newest timeline, which contains only the time of
+    /// the promotion.
     func differsByBeginningOnly(from other: ModelLog, firstRecord: UInt64) -> Bool {
         guard branches.count <= other.branches.count, branches.count > 1 else { return false }
         let theirs = other.branches[last]
@@ -80,7 +82,7 @@ package struct ModelLog: Sendable, Hashable {
             && branch.start == theirs.start && end <= theirs.end && end.rawValue <= branch.start.rawValue + firstRecord
     }
 
-    /// The position up to which both are the same.
+    /// Returns the LSN up to which both are identical.
     func commonEnd(with other: ModelLog) -> LSN {
         var common = LSN.zero
         for (mine, theirs) in zip(branches, other.branches) {
@@ -91,7 +93,7 @@ package struct ModelLog: Sendable, Hashable {
         return common
     }
 
-    /// The same by timeline numbers and positions alone, which is all that pg_rewind compares.
+    /// Like `commonEnd`, but based only on timeline IDs and LSNs, which is all that pg_rewind compares.
     func apparentCommonEnd(with other: ModelLog) -> LSN {
         var common = LSN.zero
         for (mine, theirs) in zip(branches, other.branches) {
@@ -101,12 +103,12 @@ package struct ModelLog: Sendable, Hashable {
         return common
     }
 
-    /// Whether the same writer began this timeline in both.
+    /// Returns whether the same writer started this timeline in both.
     func agrees(with other: ModelLog, on timeline: Timeline) -> Bool {
         branches.last { $0.timeline == timeline }?.writer == other.branches.last { $0.timeline == timeline }?.writer
     }
 
-    /// Whether this WAL holds everything that `writer` wrote up to `position`.
+    /// Returns whether this WAL contains everything that `writer` wrote up to `position`.
     package func holds(_ writer: ModelWriter, upTo position: LSN) -> Bool {
         for branch in branches.reversed() where branch.writer == writer { return branch.end >= position }
         return false
@@ -114,8 +116,8 @@ package struct ModelLog: Sendable, Hashable {
 
     package func holds(_ writer: ModelWriter) -> Bool { branches.contains { $0.writer == writer } }
 
-    /// PostgreSQL's history file: where the timelines before the newest one ended, and when each row was written. No two
-    /// promotions happen at the same time.
+    /// The contents of PostgreSQL's history file: where each earlier timeline ended, and when its row was written. No
+    /// two promotions happen at the same time.
     package var history: TimelineHistory {
         var rows = branches.dropLast().map {
             TimelineHistory.Row(timeline: $0.timeline, switchpoint: $0.end, reason: "no recovery target specified")
@@ -124,8 +126,8 @@ package struct ModelLog: Sendable, Hashable {
         return TimelineHistory(rows: rows)
     }
 
-    /// What PostgreSQL finds when a standby with this WAL asks `upstream` for more: it compares timeline numbers and
-    /// positions, because it doesn't know the writers.
+    /// Returns whether PostgreSQL would let a replica with this WAL stream from `upstream`. It compares only timeline
+    /// IDs and LSNs, because it cannot distinguish writers.
     func looksLikeBeginning(of upstream: ModelLog) -> Bool {
         guard let row = upstream.branches.last(where: { $0.timeline == timeline }) else { return false }
         return end <= row.end

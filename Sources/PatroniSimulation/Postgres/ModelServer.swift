@@ -1,4 +1,4 @@
-// One model server: its files, its process, its upstream and its standbys.
+// One model server: its files, its process, its upstream and its replicas.
 
 import PatroniClusterModel
 
@@ -11,11 +11,12 @@ package struct ServerID: Sendable, Hashable, CustomStringConvertible {
 
 /// The model's assumptions about PostgreSQL, the network and the application.
 package struct ModelSettings: Sendable {
-    /// Bytes a second that the application writes to each server that accepts writes.
+    /// The bytes per second that the application writes to each server that accepts writes.
     package var writeRate: UInt64 = 4096
-    /// How far writes run ahead of confirmations: each client waits for its own commit, and their number is limited.
+    /// How many bytes writes can run ahead of confirmations. Each client waits for its own commit, and the number of
+    /// clients is limited.
     package var window: UInt64 = 64 * 1024
-    /// Bytes a second at which a standby catches up.
+    /// The bytes per second at which a replica catches up.
     package var bandwidth: UInt64 = 50_000_000
     /// wal_retrieve_retry_interval.
     package var retryInterval: Duration = .seconds(5)
@@ -24,27 +25,28 @@ package struct ModelSettings: Sendable {
     /// wal_keep_size.
     package var keptLog: UInt64 = 128 << 20
     package var version = 150_018
-    /// The status of a replica without a received LSN includes the end of its `pg_wal`.
+    /// Whether the status of a replica without a received LSN includes the end of its `pg_wal`.
     package var scansLocalWAL = true
 
     package init() {}
 }
 
-/// The data directory's content, as far as decisions depend on it.
+/// The contents of the data directory, as far as decisions depend on them.
 package struct ModelFiles: Sendable, Hashable {
     package var identifier: SystemIdentifier
     package var state: ControlState
-    /// The latest checkpoint: where it begins, and its timeline.
+    /// The start LSN of the latest checkpoint.
     package var checkpoint: LSN
     package var checkpointTimeline: Timeline
-    /// A standby is consistent only after it has replayed up to here.
+    /// A replica is consistent only after it has replayed up to this LSN.
     package var minimumRecoveryEnd = LSN.zero
     package var minimumRecoveryTimeline: Timeline?
     package var log: ModelLog
     package var replayed: LSN
     /// The highest timeline with a history file.
     package var knownTimeline: Timeline
-    /// A copy with a backup label: only an ordinary start knows where its replay has to begin.
+    /// Whether this is a base backup with a backup label. Only a normal start can determine where its replay must
+    /// begin.
     package var hasBackupLabel = false
 }
 
@@ -56,16 +58,16 @@ package enum ServerRole: Sendable, Hashable {
 /// The state of the server's process.
 package enum ServerPhase: Sendable, Hashable {
     case stopped
-    /// Crash recovery, or the time that any start takes.
+    /// The server is starting up or running crash recovery.
     case starting(asPrimary: Bool, until: Int64)
-    /// A standby that is not consistent yet: it streams, but accepts no connections.
+    /// A replica that is not consistent yet. It streams but accepts no connections.
     case recovering
     case standby
     case promoting(until: Int64)
     case primary
-    /// New connections are refused; with `wasPrimary` the server writes a checkpoint first.
+    /// New connections are refused. If `wasPrimary` is true, the server first writes a checkpoint.
     case stopping(wasPrimary: Bool, until: Int64)
-    /// The shutdown checkpoint is written, and all streaming standbys have to receive it.
+    /// The shutdown checkpoint is written, and the server is waiting for all streaming replicas to receive it.
     case waitingForSenders
 
     /// Whether the server accepts connections.
@@ -92,33 +94,33 @@ package enum ServerPhase: Sendable, Hashable {
     }
 }
 
-/// A standby's end of a connection.
+/// The replica's end of a replication connection.
 struct ModelReceiver: Sendable {
     enum State: Sendable, Equatable {
-        /// The first attempt is at this moment; others follow at regular intervals.
+        /// Not connected. The first attempt is at `firstTry`, and others follow at regular intervals.
         case idle(firstTry: Int64)
         case connected(number: Int, lastHeard: Int64)
     }
     var state = State.idle(firstTry: 0)
-    /// WAL that arrived while the server stood still: it is read as soon as the server runs again.
+    /// WAL that arrived while the server was frozen. It is read as soon as the server resumes.
     var unread: ModelLog?
-    /// Whether WAL has arrived since the server's start.
+    /// Whether any WAL has arrived since the server started.
     var hasReceived = false
 
     var connection: Int? { if case .connected(let number, _) = state { number } else { nil } }
 }
 
-/// The upstream's end of a connection: a row of pg_stat_replication.
+/// The upstream's end of a replication connection, which is a row of pg_stat_replication.
 struct ModelSender: Sendable {
     var standby: Int
     var number: Int
     var flushed: LSN
     var replayed: LSN
     var lastReply: Int64
-    /// `streaming` rather than `catchup`.
+    /// Whether the state is `streaming` rather than `catchup`.
     var isStreaming: Bool
 
-    /// Takes in a reply of the standby.
+    /// Records feedback from the replica.
     mutating func hear(_ heard: LSN, _ replayed: LSN, at now: Int64) {
         lastReply = now
         flushed = max(flushed, heard)
@@ -128,7 +130,7 @@ struct ModelSender: Sendable {
 
 struct ModelSlot: Sendable {
     var name: String
-    /// The server that streams through it.
+    /// The server that streams through this slot.
     var owner: Int?
     var restart: LSN
 }
@@ -137,36 +139,37 @@ package struct ModelServer: Sendable {
     package let name: MemberName
     package let endpoint: Endpoint
     package internal(set) var files: ModelFiles?
-    /// The directory holds an unfinished copy.
+    /// Whether the directory contains an incomplete base backup.
     package internal(set) var hasDebris = false
     package internal(set) var phase = ServerPhase.stopped
-    /// SIGSTOP, or a machine that stands still: the server does nothing and doesn't answer.
+    /// Whether the server is frozen by SIGSTOP or with its host. It then does nothing and does not respond.
     package internal(set) var isFrozen = false
-    /// Nothing can be written.
+    /// Whether the disk is stalled, so that nothing can be written.
     package internal(set) var isDiskStalled = false
-    /// While replay is stalled: the LSN that the replica reports as replayed.
+    /// The LSN that the replica reports as replayed while replay is stalled.
     var replayStalledAt: LSN?
     /// The new timeline of the current promotion.
     var claimed: Timeline?
     package internal(set) var upstream: ServerID?
-    /// A stop order that takes effect when the server runs again.
+    /// A stop request that takes effect when the server resumes.
     var ordered: StopMode?
-    /// The branch that this server writes as a primary; nil: another server has written its WAL.
+    /// The writer of the branch that this server writes as a primary, or nil if another server wrote its WAL.
     var ownWriter: ModelWriter?
     /// When the postmaster was started.
     package internal(set) var started: Int64 = 0
-    /// Grows with every start, to tell one run of the server from the next.
+    /// The number of starts, which distinguishes one run of the server from the next.
     package internal(set) var starts = 0
 
-    /// The configured names, which reports show as in force; the rule itself follows a moment later.
+    /// The configured synchronous_standby_names, which queries report immediately. `rule` follows shortly afterwards.
     var names: String?
     var rule = ModelSyncRule.nobody
     var coming: (rule: ModelSyncRule, at: Int64)?
-    /// Whether commits wait at all. Only the checkpointer changes it, when it reads the configuration at this moment.
+    /// Whether commits wait at all. Only the checkpointer changes it, when it rereads the configuration at
+    /// `checkpointerReloadAt`.
     var commitsWait = false
     var checkpointerReads: Int64?
 
-    /// The cluster's present or former synchronous leader: the commits that it acknowledges are promised.
+    /// Whether this is a current or former synchronous leader, whose acknowledged commits are guaranteed.
     var isSynchronous = false
 
     var receiver = ModelReceiver()
@@ -182,14 +185,13 @@ package struct ModelServer: Sendable {
     }
 
     package var end: LSN { files?.log.end ?? .zero }
-    /// The newest timeline that the server has heard of.
+    /// The newest timeline that the server has seen.
     var newestTimeline: Timeline { files.map { max($0.knownTimeline, $0.log.timeline) } ?? Timeline(1) }
     package var hasPostmaster: Bool { phase != .stopped }
     /// Whether the server can write to its disk.
     var isWorking: Bool { !isFrozen && !isDiskStalled }
 
-    // These methods change the server in place: WAL positions change with every step, and copying a server is
-    // expensive.
+    // These methods mutate the server in place, because LSNs change at every step and copying a server is expensive.
 
     mutating func append(upTo end: LSN, at now: Int64) {
         files?.log.extend(to: end)
@@ -201,7 +203,7 @@ package struct ModelServer: Sendable {
         receiver.hasReceived = true
     }
 
-    /// False when nothing can be replayed.
+    /// Replays the received WAL. Returns false if nothing can be replayed.
     mutating func replay() -> Bool {
         guard isWorking, let replayed = files?.replayed else { return false }
         let end = end
@@ -211,7 +213,7 @@ package struct ModelServer: Sendable {
     }
 }
 
-/// An operation that PostgreSQL would refuse.
+/// An operation that PostgreSQL would reject.
 package struct ModelFailure: Error, Sendable, Equatable, CustomStringConvertible {
     package var explanation: String
     init(_ explanation: String) { self.explanation = explanation }

@@ -1,4 +1,5 @@
-// synchronous_standby_names as PostgreSQL applies it: which standbys count, and up to where commits are acknowledged.
+// Evaluates synchronous_standby_names as PostgreSQL does: which standbys count, and up to which LSN commits are
+// acknowledged.
 
 import PatroniClusterModel
 import PatroniHA
@@ -6,14 +7,14 @@ import PatroniHA
 struct ModelSyncRule: Sendable, Equatable {
     var method = SynchronousNames.Method.first
     var count = 0
-    /// By server: its position in the list, counted from one; zero: not listed.
+    /// The one-based position of each server in the list, or zero if it is not listed.
     var ranks: [Int] = []
 
     static let nobody = ModelSyncRule()
 
     init() {}
 
-    /// Nil for what PostgreSQL would refuse.
+    /// Fails for a value that PostgreSQL would reject.
     init?(_ text: String?, servers: [ModelServer]) {
         guard let text, !text.isEmpty else { return }
         guard let names = SynchronousNames(parsing: text) else { return nil }
@@ -27,7 +28,7 @@ struct ModelSyncRule: Sendable, Equatable {
 
     var isNobody: Bool { count == 0 }
 
-    /// The position up to which commits are acknowledged; nil: none can be.
+    /// Returns the LSN up to which commits are acknowledged, or nil if none can be.
     func acknowledged(_ senders: [ModelSender], _ position: (ModelSender) -> LSN) -> LSN? {
         if isNobody { return LSN(.max) }
         var counted: [(rank: Int, position: LSN)] = []
@@ -37,7 +38,8 @@ struct ModelSyncRule: Sendable, Equatable {
         guard counted.count >= count else { return nil }
         switch method {
         case .first:
-            // Of equal rank the first to connect counts first; senders are in that order, and sorting must keep it.
+            // Among standbys of equal rank, the one that connected first wins. Senders are in that order, so the sort
+            // must be stable.
             var chosen = LSN(.max)
             for place in Self.first(count, of: counted.map(\.rank)) { chosen = min(chosen, counted[place].position) }
             return chosen
@@ -47,7 +49,7 @@ struct ModelSyncRule: Sendable, Equatable {
         }
     }
 
-    /// `sync`, `potential`, `quorum` or `async`, in the order of the senders.
+    /// Returns `sync`, `potential`, `quorum` or `async` for each sender, in order.
     func words(_ senders: [ModelSender]) -> [String] {
         if isNobody { return senders.map { _ in "async" } }
         if method == .any { return senders.map { ranks[$0.standby] > 0 ? "quorum" : "async" } }

@@ -1,8 +1,8 @@
-// The recent positions of a server's WAL: other servers know them with the network's delay.
+// The recent end LSNs of a server's WAL, which other servers observe with the network delay.
 
 import PatroniClusterModel
 
-/// Positions over time, interpolated between samples. Keeps the last seconds only.
+/// LSNs over time, interpolated between samples. Only the last few seconds are kept.
 struct ModelTrack: Sendable {
     private struct Sample {
         var at: Int64
@@ -17,14 +17,15 @@ struct ModelTrack: Sendable {
 
     init(at: Int64, _ position: LSN) { restart(at: at, position) }
 
-    /// Another WAL, or the same one after a break: earlier samples no longer count.
+    /// Discards all samples, after the WAL was replaced or interrupted.
     mutating func restart(at: Int64, _ position: LSN) {
         samples.removeAll(keepingCapacity: true)
         first = 0
         samples.append(Sample(at: at, position: position.rawValue))
     }
 
-    /// The position stays the same until then, so that the next change is a step and not a slope since the last sample.
+    /// Keeps the LSN constant until the given time, so that the next change is a step and is not interpolated from the
+    /// last sample.
     mutating func hold(until: Int64) {
         guard let last = samples.last, last.at < until else { return }
         note(at: until, LSN(last.position))
@@ -39,7 +40,7 @@ struct ModelTrack: Sendable {
             samples[count - 1].at = at
             return
         }
-        // Samples close together are merged, so that a busy moment does not fill the memory.
+        // Merge samples that are close together, so that a burst of activity does not exhaust memory.
         if count - first >= 2, at - samples[count - 2].at < Self.spacing {
             samples[count - 1] = sample
         } else {

@@ -2,7 +2,7 @@
 
 import ArgumentParser
 
-/// `90s`, `8m`, `2h`.
+/// A duration such as `90s`, `8m` or `2h`.
 struct Budget: ExpressibleByArgument, Sendable {
     let duration: Duration
 

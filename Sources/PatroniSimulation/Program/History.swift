@@ -1,4 +1,4 @@
-// Runs one history from its seed to its end.
+// Runs one history, which is a complete simulation determined by a seed.
 
 import PatroniSupport
 
@@ -10,7 +10,7 @@ package struct HistoryResult {
 }
 
 enum History {
-    /// Runs on the calling thread, which must have no other task.
+    /// Runs the history on the calling thread, which must have no other task.
     static func run(
         _ plan: HistoryPlan, blueprints: Blueprints, tell: ((Moment, Actor, String) -> Void)? = nil
     ) -> HistoryResult {

@@ -7,12 +7,12 @@ import Synchronization
 enum HistoryThreads {
     private final class Working: Sendable { let count = Atomic(0) }
 
-    /// Runs `work` on several threads and waits for all of them; `meanwhile` is called repeatedly.
+    /// Runs `work` on several threads and waits for all of them. `meanwhile` is called repeatedly during the wait.
     static func run(_ count: Int, _ work: @escaping @Sendable () -> Void, meanwhile: () -> Void = {}) throws {
         let working = Working()
         for number in 0..<max(1, count) {
             working.count.add(1, ordering: .relaxed)
-            // Tasks of histories need deep stacks, and memory is no concern here.
+            // The tasks of a history need deep stacks, and memory use is not a concern here.
             let code = OwnThread.start(name: "history \(number)", stackBytes: 16 << 20) {
                 work()
                 working.count.subtract(1, ordering: .releasing)

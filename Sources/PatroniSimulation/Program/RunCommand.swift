@@ -1,4 +1,4 @@
-// `patroni-simulator run`: runs many histories, one on each core that is available.
+// `patroni-simulator run`: runs many histories, in parallel if `--jobs` is greater than one.
 
 import ArgumentParser
 import PatroniPlatform
@@ -27,7 +27,7 @@ struct RunCommand: ParsableCommand {
             let line = total.line(seconds: (time.now - began).inSeconds, processor: SystemTime.processorTime.inSeconds)
             Output.line(line)
         }
-        // Progress is reported during the run, so that one that is ended early has shown a result.
+        // Report progress during the run, so that an interrupted run still has a result.
         var reported = Self.reportEvery
         try HistoryThreads.run(jobs, { batch.work() }) {
             let sofar = batch.outcome.0
@@ -42,7 +42,7 @@ struct RunCommand: ParsableCommand {
         if violations > 0 { throw ExitCode(1) }
     }
 
-    /// The history with this number; nil: there are no more.
+    /// Maps an index to its history, or to nil if there are no more.
     private var names: @Sendable (Int) -> HistoryName? {
         if onceFailed { return { $0 < OnceFailed.histories.count ? OnceFailed.histories[$0] : nil } }
         let (from, mode, count) = (from, mode, histories ?? (budget == nil ? 1000 : .max))
@@ -50,7 +50,7 @@ struct RunCommand: ParsableCommand {
     }
 }
 
-/// Histories that several threads share. A history itself stays on one thread.
+/// A queue of histories that several threads share. Each history runs entirely on one thread.
 final class Batch: Sendable {
     private struct State {
         var next = 0
@@ -62,7 +62,7 @@ final class Batch: Sendable {
     private let end: Moment?
     private let state = Mutex(State())
 
-    /// No history begins after `end`, except the first.
+    /// No history except the first starts after `end`.
     init(_ names: @escaping @Sendable (Int) -> HistoryName?, until end: Moment?) {
         self.names = names
         self.end = end

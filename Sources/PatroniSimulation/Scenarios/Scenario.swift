@@ -1,11 +1,12 @@
-// A scenario as text: what happens to a cluster, and how the agents react. Each answers an operator's question.
+// A scenario in text form: what happens to a cluster and how the agents react. Each one answers an operator's question.
 
 import PatroniClusterModel
 import PatroniConfiguration
 import PatroniSupport
 
-/// The first line is the question. Then `members 3`, `settings {…}`, `tags beta {…}`, `until 240`, and timed events: `60
-/// crash of alpha's machine, for 120 s`, `60 switchover to beta`. The answer is below a line of dashes.
+/// The first line is the question. It is followed by `members 3`, `settings {…}`, `tags beta {…}`, `until 240`, and
+/// timed events such as `60 crash of alpha's machine, for 120 s` or `60 switchover to beta`. The resulting trace is
+/// below a line of dashes.
 struct Scenario {
     struct Mistake: Error, CustomStringConvertible {
         var description: String
@@ -13,7 +14,7 @@ struct Scenario {
 
     var question: String
     private var plan = HistoryPlan(seed: 1, mode: .calm)
-    /// The question's part of the file, as it was written.
+    /// The lines of the file above the separator, unchanged.
     private var lines: [String] = []
     private var until: Duration = .seconds(240)
 
@@ -78,7 +79,7 @@ struct Scenario {
         plan.commands.append(PlannedCommand(command: command, at: start))
     }
 
-    /// All faults by the sentences that describe them.
+    /// Returns all faults, keyed by their descriptions.
     private static func faults(_ count: Int) -> [String: Fault] {
         var all: [Fault] = [.storeOutage(isForgiving: false), .storeOutage(isForgiving: true)]
         for member in 0..<count {
@@ -102,9 +103,9 @@ struct Scenario {
         return Dictionary(all.map { ($0.words(name), $0) }, uniquingKeysWith: { first, _ in first })
     }
 
-    // MARK: the answer
+    // MARK: Output
 
-    /// The whole file with the present answer.
+    /// Runs the scenario and returns the complete file with the resulting trace.
     func told() -> String {
         let begin = Moment(nanoseconds: 1_000_000_000_000)
         let first = (plan.faults.map(\.start) + plan.commands.map(\.at)).min() ?? .zero
@@ -117,7 +118,7 @@ struct Scenario {
         return (lines + [Self.mark] + story).joined(separator: "\n") + "\n"
     }
 
-    /// The text for an operator; nil for lines without interest.
+    /// Formats a trace line for operators, or returns nil if it is not relevant to them.
     private static func line(_ at: Duration, _ actor: Actor, _ text: String) -> String? {
         if text.hasPrefix("    log:") || text.hasPrefix("hears:") || text.contains("] asks: ") { return nil }
         if text.hasPrefix("[job-in-progress/") || text.hasPrefix("the agent dies") || text.contains("/no-action]") {

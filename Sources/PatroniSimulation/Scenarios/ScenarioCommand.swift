@@ -1,4 +1,4 @@
-// `patroni-simulator tell`: prints the answers to scenarios.
+// `patroni-simulator tell`: runs a scenario and prints its trace.
 
 import ArgumentParser
 import PatroniPlatform

@@ -1,46 +1,45 @@
-// One of the store's own servers hangs: it continues to answer for itself, but receives no new data.
+// Simulates a hung DCS server, which keeps responding from its own state but receives no new data.
 
 import PatroniClusterModel
 import PatroniSupport
 
-/// A store server whose disk hangs, modelled on etcd: requests that need the majority get no answer there, all others
-/// do.
+/// A DCS server whose disk hangs, modelled on etcd. Requests that need a quorum receive no response, and all others do.
 struct HungServer {
     var number: Int
-    /// The store's content when the disk began to hang.
+    /// The contents of the DCS when the disk started to hang.
     var store: ModelStore
     var term: Int
-    /// It was the leader of the store's servers and still believes to be: it renews sessions, but the other servers
-    /// don't learn of it.
+    /// Whether it was the DCS leader and still acts as such. It then renews sessions without the other servers being
+    /// informed.
     var led: Bool
-    /// The fault that causes it, and ends it.
+    /// The fault that causes the hang, and whose end resolves it.
     var fault: Fault
 }
 
-/// Which of the store's servers a request needs.
+/// Which DCS servers a request requires.
 enum StoreAudience {
     case majority
-    /// The leader of the store's servers, as the asked server knows it.
+    /// The DCS leader according to the contacted server.
     case leader
-    /// Only the asked server, in its present state.
+    /// Only the contacted server, in its current state.
     case anyServer
 }
 
-/// A server's answer, with its revision and term.
+/// A server's response, with its revision and term.
 struct StoreAnswer<Value: Sendable>: Sendable {
     var value: Value
     var revision: Int64
     var term: Int
 }
 
-/// The store's server that a member's client uses.
+/// The DCS server that a member's client uses.
 struct StoreLink {
     static let servers = 3
 
     private(set) var server: Int
-    /// Grows with each change of the server.
+    /// Increases whenever the client switches servers.
     private(set) var generation = 0
-    /// The number of elections among the store's servers that answers have shown.
+    /// The number of DCS leader elections seen in responses.
     private(set) var terms = 0
     private var heard: Int?
 
@@ -48,7 +47,7 @@ struct StoreLink {
     init(member: Int) { server = member % Self.servers }
 
     mutating func hear(_ term: Int) {
-        // A server that has lost the others still names an old term, which is ignored.
+        // An isolated server still reports an old term, which is ignored.
         guard term > heard ?? 0 else { return }
         if heard != nil { terms += 1 }
         heard = term
@@ -64,7 +63,7 @@ struct StoreLink {
 extension World {
     func isHung(_ server: Int) -> Bool { storeTrouble.hung?.number == server }
 
-    /// `ofLeader`: the server that the leader uses; otherwise one that a follower uses.
+    /// If `ofLeader` is true, the server that the leader uses hangs. Otherwise one that a replica uses does.
     func setHung(_ fault: Fault, ofLeader: Bool, led: Bool, _ isOn: Bool) {
         guard isOn else {
             guard storeTrouble.hung?.fault == fault else { return }
@@ -77,12 +76,12 @@ extension World {
         let number = user.life?.link.server ?? user.index % StoreLink.servers
         storeTrouble.hung = HungServer(number: number, store: store, term: storeTrouble.term, led: led, fault: fault)
         guard led else { return }
-        // The next leader of the store's servers gives every session its full time.
+        // The next DCS leader gives every session its full TTL.
         storeTrouble.term += 1
         store.extendAll(at: now)
     }
 
-    /// The answer of `server`.
+    /// Executes an operation on `server` and returns its response.
     func answer<Value: Sendable>(
         of server: Int, for audience: StoreAudience, _ operation: (inout ModelStore, Moment) -> Value
     ) -> StoreAnswer<Value> {

@@ -1,6 +1,6 @@
-// Which parts of the network reach each other, and how fast.
+// The reachability and latency between the nodes of the simulated network.
 
-/// A place on the network.
+/// A node of the simulated network.
 enum Node: Hashable {
     case member(Int)
     case store
@@ -8,10 +8,10 @@ enum Node: Hashable {
     case remote
 }
 
-/// Connections by direction. Members are numbered; the store and the remote site come after them.
+/// The directed links between nodes. Members come first by index, followed by the DCS and the remote site.
 struct ModelNetwork {
     private let size: Int
-    /// By direction: the number of faults that block it.
+    /// For each direction, the number of faults that block it.
     private var blocks: [Int]
     private var delays: [Duration]
 

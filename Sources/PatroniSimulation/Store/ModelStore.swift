@@ -1,15 +1,15 @@
-// The model store: one consistent copy of all keys, changed by one request after another, with sessions that expire.
+// The model DCS: one consistent copy of all keys, modified by one request at a time, with sessions that expire.
 
 import PatroniClusterModel
 import PatroniDCSCore
 import PatroniPorts
 import PatroniSupport
 
-/// Keeps a cluster's keys as etcd does: texts with revisions, some of them bound to a session.
+/// Keeps a cluster's keys as etcd does: strings with revisions, some of which are attached to a session.
 struct ModelStore {
     private var keys: [String: StoredKey] = [:]
     private var created: [String: Int64] = [:]
-    /// Every key's last change, also of deleted keys: for streams that begin later.
+    /// The last change of every key, including deleted ones, for streams that start later.
     private var last: [String: KeyEvent] = [:]
     private(set) var revision: Int64 = 1
     private(set) var sessions: [Int: Session] = [:] {
@@ -17,7 +17,7 @@ struct ModelStore {
     }
     private(set) var nextExpiry: Moment?
     private var lastSession = 0
-    /// Changes since the last call that took them, with the values before.
+    /// The changes since the last call to `takeChanges()`, with the previous values.
     private var changed: [(event: KeyEvent, before: String?)] = []
     private var reader = ClusterReader()
     private var meaning: (cluster: Cluster, revision: Int64) = (Cluster(), 0)
@@ -39,7 +39,7 @@ struct ModelStore {
         return changed
     }
 
-    // MARK: sessions
+    // MARK: Sessions
 
     mutating func grant(_ ttl: Duration, at now: Moment) -> String {
         lastSession += 1
@@ -47,24 +47,24 @@ struct ModelStore {
         return String(lastSession)
     }
 
-    /// Renews a session and returns its TTL; nil when it has ended.
+    /// Renews a session and returns its TTL, or nil if it has expired.
     mutating func keepAlive(_ id: String, at now: Moment) -> Duration? {
         guard let number = Int(id), let ttl = sessions[number]?.ttl else { return nil }
         sessions[number]?.ends = now + ttl
         return ttl
     }
 
-    /// When the key expires unless its session is renewed.
+    /// Returns when the key expires unless its session is renewed.
     func expiry(of key: String) -> Moment? {
         keys[key]?.session.flatMap { Int($0) }.flatMap { sessions[$0]?.ends }
     }
 
-    /// After an outage etcd gives every session its full time again.
+    /// Gives every session its full TTL again, as etcd does after an outage.
     mutating func extendAll(at now: Moment) {
         sessions = sessions.mapValues { Session(ttl: $0.ttl, ends: now + $0.ttl) }
     }
 
-    /// Keys that are bound to a session are deleted with it.
+    /// Removes the expired sessions and the keys attached to them.
     mutating func expire(at now: Moment) {
         guard let nextExpiry, nextExpiry <= now else { return }
         for session in sessions.filter({ $0.value.ends <= now }).keys.sorted() {
@@ -76,11 +76,11 @@ struct ModelStore {
 
     private func isAlive(_ session: String?) -> Bool { session.map { Int($0).flatMap { sessions[$0] } != nil } ?? true }
 
-    // MARK: keys
+    // MARK: Keys
 
     func read() -> KeyReading { KeyReading(keys: keys, revision: revision) }
 
-    /// How many keys there are, and whether one of them was written after `base`.
+    /// Returns the number of keys and whether any was written after `base`.
     func glance(after base: Int64) -> KeyGlance {
         KeyGlance(
             hasNews: keys.contains { $0.value.version.number ?? 0 > base }, count: keys.count, revision: revision)
@@ -117,7 +117,7 @@ struct ModelStore {
         return .done(revision: revision, hasChanged: hasChanged)
     }
 
-    /// All changes of one request get the same revision; false when there were none.
+    /// Applies all changes of one request at the same revision. Returns false if nothing changed.
     @discardableResult
     private mutating func change(_ work: (inout ModelStore) -> Void) -> Bool {
         let count = changed.count
@@ -137,19 +137,21 @@ struct ModelStore {
         changed.append((event, before?.value))
     }
 
-    // MARK: writes without a client
+    // MARK: Writes without a client
 
     mutating func put(_ key: String, _ value: String, session: String? = nil) {
         write(KeyWrite(key, [.put(key, value, session: session)]))
     }
 
-    /// As a client that no longer knows its key's revision and compares only the value.
+    /// Deletes the leader key if it names `name`, like a client that has lost the key's revision and compares only the
+    /// value.
     mutating func freeLeaderKey(of name: MemberName) {
         write(KeyWrite(ClusterKey.leader, if: .value(name.text), [.delete(ClusterKey.leader)]))
     }
 
-    /// Returns to the keys, sessions and revision of a backup, without events. Session IDs are not used twice. The dynamic
-    /// configuration and the failover request keep their values, because restoring those is the operator's own decision.
+    /// Restores the keys, sessions and revision of a backup without generating events. Session IDs are never reused.
+    /// The dynamic configuration and the failover request keep their values, because restoring those is the operator's
+    /// own decision.
     mutating func restore(_ backup: ModelStore) {
         let current = self
         self = backup

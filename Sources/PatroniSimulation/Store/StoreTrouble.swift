@@ -1,24 +1,24 @@
-// The store's present faults.
+// The currently active faults of the model DCS.
 
 struct StoreTrouble {
-    /// The store doesn't answer. Counted, because outages may overlap.
+    /// The number of active outages, which can overlap. The DCS does not respond during an outage.
     var outages = 0
-    /// Every request takes this much longer.
+    /// The additional latency of every request.
     var delay: Duration = .zero
-    /// By member: the percentages of its requests and answers that get lost.
+    /// The percentage of requests that are lost, by member. `lostResponses` is the same for responses.
     var lostRequests: [Int: Int] = [:]
     var lostAnswers: [Int: Int] = [:]
-    /// By member: the additional delay of its conditional writes.
+    /// The additional delay of conditional writes, by member.
     var strayWrites: [Int: Duration] = [:]
 
-    /// One of the store's servers answers for itself alone.
+    /// The DCS server that responds without a quorum, if any.
     var hung: HungServer?
     /// The contents that a restore brings back.
     var backup: ModelStore?
-    /// Grows with each election among its servers.
+    /// Increases with each election among the DCS servers.
     var term = 1
 
-    /// Requests that arrived during the outage. They are lost when the servers restart.
+    /// The requests that arrived during the outage. They are lost if the servers restart.
     var held: [() -> Void] = []
 
     var isTroubled: Bool {

@@ -1,4 +1,4 @@
-// The way to the store and back, its watch messages, and the expiry of sessions.
+// Delivers requests, responses and watch messages between members and the model DCS, and expires sessions.
 
 import PatroniClusterModel
 import PatroniDCSCore
@@ -6,13 +6,13 @@ import PatroniPorts
 import PatroniSupport
 
 extension World {
-    /// One way: half of a request's time within a data centre.
+    /// Returns a one-way latency, which is half of a round trip within a data centre.
     func hop(_ from: Node, _ to: Node) -> Duration {
         chance.duration(.microseconds(150)...(.microseconds(900))) + network.delay(from, to)
     }
 
-    /// Calls `arrive` with true when the request arrives; with false, not before the deadline, when the agent never
-    /// learns whether it has arrived.
+    /// Calls `arrive` with true when the request arrives. Calls it with false, no earlier than the deadline, if the
+    /// agent cannot determine whether it arrived.
     func sendToStore(
         from member: Int, by deadline: Moment, detour: Duration = .zero, _ arrive: @escaping (Bool) -> Void
     ) {
@@ -22,12 +22,12 @@ extension World {
             return at(deadline) { arrive(false) }
         }
         let arrival = now + hop(.member(member), .store) + storeTrouble.delay + detour
-        // The request may still arrive after the agent has given it up.
+        // The request might still arrive after the agent has abandoned it.
         if arrival > deadline { at(deadline) { arrive(false) } }
         at(arrival) {
             guard self.storeTrouble.isOut else { return arrive(true) }
             self.at(deadline) { arrive(false) }
-            // Servers that stood still find requests in their kernel's buffers that the agent has given up.
+            // Servers that were frozen find requests in their kernel buffers that the agent has already abandoned.
             if self.chance.chance(30) { self.storeTrouble.held.append { arrive(true) } }
         }
     }
@@ -41,11 +41,11 @@ extension World {
             return at(deadline) { arrive(false) }
         }
         let arrival = now + hop(.store, .member(member))
-        // An answer after the deadline is not waited for.
+        // The agent does not wait for a response beyond the deadline.
         at(min(arrival, max(now, deadline))) { arrive(arrival <= deadline) }
     }
 
-    /// Every change of the store goes through here.
+    /// Applies an operation to the model DCS. Every change must go through this method.
     @discardableResult
     func change<Value>(_ operation: (inout ModelStore) -> Value) -> Value {
         if !storeTrouble.isOut { store.expire(at: now) }
@@ -69,8 +69,8 @@ extension World {
         }
     }
 
-    /// Sessions expire by themselves, not only when a request comes. One alarm is enough; if it rings too early, it is
-    /// set again.
+    /// Schedules the next session expiry, because sessions expire even without requests. One alarm is enough, and it is
+    /// set again if it fires too early.
     private func planExpiry() {
         guard let next = store.nextExpiry, nextExpiry == nil || next < nextExpiry ?? next else { return }
         nextExpiry = next

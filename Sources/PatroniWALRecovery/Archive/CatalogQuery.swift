@@ -5,16 +5,16 @@ import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
 
-/// The server is on the new timeline, so its catalogs might have changed since the fork. The `xmin` of each catalog row shows
-/// whether it has.
+/// Queries a server on the new timeline, whose catalogs might have changed since the fork. The `xmin` of each catalog
+/// row shows whether the row has changed.
 struct CatalogQuery {
-    /// Makes names schema-qualified and all text UTF-8.
+    /// SQL that makes names schema-qualified and all text UTF-8.
     static let session = "SET search_path = pg_catalog; SET client_encoding = 'UTF8'; SET lc_monetary = 'C'"
 
     let connection: SQLConnection
     let deadline: Moment
 
-    /// The connection must have executed ``session``.
+    /// Returns the definitions for the given relation files. The connection must have executed ``sessionSetup``.
     func database(named name: String, files: [RelationFile], forkXID: UInt32?) async throws(SQLError)
         -> KeptCatalog.Database?
     {

@@ -1,11 +1,11 @@
-// The files that describe the tables of a kept tail of WAL.
+// The files that store the table definitions for preserved WAL.
 
 import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// Earlier versions write and read only `tables.json`. It does not show that a definition is the one at the fork, so its tables
-/// are used only for comments. All methods block.
+/// Reads and writes `catalog.json` and the `tables.json` of earlier releases. `tables.json` does not record whether a
+/// definition was valid at the fork, so its tables are used only for comments. All methods block.
 struct KeptTables: Sendable {
     static let catalogFile = "catalog.json"
     private static let legacyFile = "tables.json"
@@ -24,7 +24,7 @@ struct KeptTables: Sendable {
         for table in (try? read(Self.legacyFile))?["files"]?.array ?? [] { addLegacy(table) }
     }
 
-    /// - Parameter keepsLegacy: Leaves an existing `tables.json` as it is.
+    /// - Parameter keepsLegacy: Whether an existing `tables.json` is left unchanged.
     func write(in folder: FilePath, keepsLegacy: Bool = false) throws(FileError) {
         if !keepsLegacy { try AtomicFile.write(folder.appending(Self.legacyFile), legacy.text() + "\n") }
         let json = (try? JSON(encoding: catalog)) ?? .null

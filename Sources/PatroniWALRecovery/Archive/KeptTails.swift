@@ -1,4 +1,4 @@
-// The folder in which lost WAL lies, with what is known of it: a folder for each end, made whole or not at all. Blocking.
+// Stores lost WAL and its metadata in one directory per diverged WAL tail, created atomically. All functions block.
 
 import Glibc
 import PatroniClusterModel
@@ -7,13 +7,14 @@ import PatroniSupport
 import SystemPackage
 
 struct KeptTails: Sendable {
-    /// The first that can be written to is used.
+    /// The candidate root directories. The first writable one is used.
     let places: [FilePath]
 
     static let record = "lost.json"
     private static let unfinished = ".unfinished"
 
-    /// `wal`: where a link in the data directory leads to; the folder beside it may be writable where the other is not.
+    /// If `wal` is a symbolic link, a directory next to its target is the second candidate, because the parent of the
+    /// data directory might not be writable.
     init(data: FilePath, wal: FilePath, directory: FilePath?) {
         if let directory {
             places = [directory]
@@ -23,14 +24,14 @@ struct KeptTails: Sendable {
         }
     }
 
-    /// The newest first.
+    /// Returns all readable entries, newest first.
     func all() -> [(folder: FilePath, tail: LostTail)] {
         folders.compactMap { folder in Self.readRecord(in: folder).map { (folder, $0) } }.sorted {
             $0.tail.at > $1.tail.at
         }
     }
 
-    /// Unknown losses for the directories whose record is missing or damaged.
+    /// Returns a placeholder entry for each directory whose record is missing or damaged.
     func unreadable(member: MemberName) -> [LostTail] {
         folders.compactMap { folder in
             let parts = folder.fileName.split(separator: "-")
@@ -61,7 +62,7 @@ struct KeptTails: Sendable {
         }
     }
 
-    /// Where a folder can be made, besides of what earlier attempts have left.
+    /// Returns the first writable root directory, after removing the remains of interrupted attempts from it.
     func prepare() throws(FileError) -> FilePath {
         var problem: FileError?
         for place in places {
@@ -77,7 +78,8 @@ struct KeptTails: Sendable {
         throw problem ?? FileError("create", places.first ?? "", Errno(EACCES))
     }
 
-    /// `files`: names in `wal`, with how much of each is copied. Returns the tail as it was written.
+    /// Writes an entry and returns the tail as stored. `files` lists the file names in `wal` and the number of bytes to
+    /// copy from each.
     func write(
         _ tail: LostTail, _ tables: KeptTables?, in place: FilePath, _ files: [(name: String, count: Int)],
         from wal: FilePath,
@@ -112,7 +114,7 @@ struct KeptTails: Sendable {
         return tail
     }
 
-    /// Replaces what is known of a tail whose WAL is there.
+    /// Replaces the metadata of a tail whose WAL is already stored.
     static func rewrite(_ tail: LostTail, _ tables: KeptTables, in folder: FilePath) throws(FileError) {
         try tables.write(in: folder)
         try AtomicFile.write(folder.appending(record), tail.json.text(.spaced) + "\n")
@@ -120,7 +122,8 @@ struct KeptTails: Sendable {
 
     // MARK: limits
 
-    /// Removes what is too old, and then the oldest WAL until `room` more bytes fit. Returns what was done.
+    /// Removes expired entries, and then the oldest WAL until another `room` bytes fit within `limit`. Returns log
+    /// messages.
     func trim(_ limit: Int, days: Int, room: Int = 0, now: WallTime) -> [String] {
         var done: [String] = []
         var left = max(0, limit - room)

@@ -1,4 +1,4 @@
-// Puts together what the WAL counts and what the catalogues call it.
+// Combines the row counts from the WAL with the table names from the system catalogs.
 
 import PatroniClusterModel
 import PatroniPostgres
@@ -40,7 +40,7 @@ extension Loss {
     }
 }
 
-/// Names for files.
+/// Resolves relation files to table names.
 struct Naming {
     struct Place: Hashable, Comparable {
         var database: String
@@ -53,7 +53,7 @@ struct Naming {
 
     let found: CommittedRows
     let names: TableNames
-    /// The catalogue's new rows, by the files that they name.
+    /// The new `pg_class` rows, keyed by relation file.
     let entries: [CommittedRows.Table: CatalogueEntry]
 
     init(found: CommittedRows, names: TableNames) {
@@ -72,19 +72,20 @@ struct Naming {
         entries[.init(database: file.database, number: file.number)]
     }
 
-    /// The table's number in the catalogue; nil: it is not known.
+    /// Returns the table's OID, or nil if it is unknown.
     func number(of file: RelationFile) -> UInt32? {
         (found.newFiles.contains(file) ? nil : names.files[file]?.number) ?? entry(of: file)?.number
     }
 
-    /// The table itself is not in the cluster's catalogue.
+    /// Returns whether the table was created by a lost transaction and is missing from the cluster's catalog.
     func isNew(_ file: RelationFile) -> Bool {
         guard found.newFiles.contains(file) else { return false }
         guard let entry = entry(of: file) else { return true }
         return names.tables[.init(database: entry.database, number: entry.number)] == nil
     }
 
-    /// Nil: no table of people's, but one of the catalogue, or what belongs to a table.
+    /// Returns the user table that the file stores, or nil for a system catalog or an auxiliary relation such as an
+    /// index.
     func place(of file: RelationFile) -> Place? {
         if file.isOfInitdb { return nil }
         if !found.newFiles.contains(file), let entry = names.files[file] {

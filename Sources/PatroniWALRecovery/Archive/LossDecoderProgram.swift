@@ -16,7 +16,7 @@ package struct LossDecoderProgram {
     }
 
     package func start() -> Never {
-        // PostgreSQL and the agent take precedence for CPU and memory.
+        // The decoder has a lower priority for CPU and memory than PostgreSQL and the agent.
         _ = nice(10)
         let score = open("/proc/self/oom_score_adj", O_WRONLY)
         if score >= 0 { Output.write("1000", to: score) }

@@ -1,42 +1,42 @@
-// Names for the numbers by which WAL knows tables, from the catalogue of a running server.
+// Resolves the OIDs and relation file numbers in WAL to names, using the catalogs of a running server.
 
 import PatroniPlatform
 import PatroniPostgres
 import PatroniSupport
 import PatroniWAL
 
-/// What the catalogues say about files.
+/// The catalog information for a set of relation files.
 struct TableNames: Sendable, Hashable {
     struct Entry: Sendable, Hashable {
-        /// With its schema, quoted.
+        /// The quoted, schema-qualified name.
         var name: String
-        /// The table's number in the catalogue.
+        /// The table's OID.
         var number: UInt32
-        /// As pg_class has it: `r` is a table, `m` a materialized view.
+        /// The value of `pg_class.relkind`, such as `r` for a table and `m` for a materialized view.
         var kind: String
         var isOfCatalogue: Bool
 
-        /// People see its rows. Large objects are theirs, too.
+        /// Whether the relation contains user data, which includes large objects.
         var isTable: Bool { (kind == "r" || kind == "m") && (!isOfCatalogue || name == "pg_catalog.pg_largeobject") }
     }
 
     var databases: [UInt32: String] = [:]
     var files: [RelationFile: Entry] = [:]
     var tables: [CommittedRows.Table: Entry] = [:]
-    /// Of schemas, quoted, by database and number.
+    /// The quoted schema names, keyed by database and schema OID.
     var schemas: [CommittedRows.Table: String] = [:]
     var catalog = KeptCatalog()
-    /// What could not be asked.
+    /// Messages for the queries that failed.
     var problems: [String] = []
 
     static let unknown = "the names of tables"
 
-    /// Files that belong to the catalogue though initdb has not made them.
+    /// The files of system catalogs that were rewritten after initdb.
     var rewrittenCatalogue: Set<RelationFile> {
         Set(files.filter { !$0.key.isOfInitdb && $0.value.isOfCatalogue && !$0.value.isTable }.keys)
     }
 
-    /// Asks a server for all names that `rows` needs.
+    /// Queries a server for all names that `rows` refers to.
     static func ask(
         _ server: ConnectionString, for rows: CommittedRows, by deadline: Moment, time: any TimeSource
     ) async -> TableNames {

@@ -1,4 +1,4 @@
-// Decodes one directory of kept WAL. The agent runs this only in a child process.
+// Decodes one directory of preserved WAL. The agent runs this only in a child process.
 
 import Glibc
 import PatroniClusterModel
@@ -8,7 +8,8 @@ import PatroniWAL
 import SystemPackage
 
 enum TailDecoder {
-    /// Blocks. Every failure becomes a gap, and the last event is always `end`.
+    /// Decodes the WAL into events. Every failure becomes a `gap` event, and the last event is always `end`. This call
+    /// blocks.
     static func decode(_ folder: FilePath, emit: @escaping (LossEvent) -> Void) {
         do { try read(folder, emit: emit) } catch { emit(.gap("could not decode the WAL in \"\(folder)\": \(error)")) }
         emit(.end)
@@ -45,7 +46,7 @@ enum TailDecoder {
     }
 }
 
-/// An unlinked file, which is created when it is first needed.
+/// An unlinked temporary file that is created on first use.
 private final class SpoolFile: SpoolStorage {
     private let directory: FilePath
     private var descriptor: Int32 = -1

@@ -1,4 +1,5 @@
-// Finds out what a server had committed alone, and keeps the WAL that tells it, before that is thrown away.
+// Finds the transactions that only this server committed, and preserves their WAL before the server is rewound or
+// reinitialized.
 
 import Logging
 import PatroniClusterModel
@@ -9,12 +10,13 @@ import PatroniSupport
 import PatroniWAL
 import SystemPackage
 
-/// Nothing here keeps a member from coming back: what can't be read or kept is said, and that is all.
+/// Preserves lost WAL on a best-effort basis. Failures are reported but never prevent the member from rejoining the
+/// cluster.
 package struct TailKeeper: Sendable {
     let server: LocalServer
     let logger: Logger
     let time: any TimeSource
-    /// How long the WAL may be read; the copy takes as long as it takes.
+    /// The time limit for reading the WAL. Copying it has no limit.
     var patience: Duration = .seconds(60)
 
     package init(server: LocalServer, logger: Logger, time: any TimeSource, patience: Duration = .seconds(60)) {
@@ -28,7 +30,8 @@ package struct TailKeeper: Sendable {
         KeptTails(data: server.files.data, wal: server.files.wal, directory: server.settings.lostWAL.directory)
     }
 
-    /// `names`: a server whose catalogue is that of the cluster. The server here must be stopped.
+    /// Analyzes and preserves the WAL after `fork`. `names` is a connection to a server that has the cluster's
+    /// catalogs. The local server must be stopped.
     package func keep(_ fork: Fork, names: ConnectionString) async -> LostTail {
         var tail = LostTail(member: server.name, at: time.wallTime, timeline: fork.timeline, fork: fork.position)
         tail.systemIdentifier = fork.systemIdentifier
@@ -54,7 +57,8 @@ package struct TailKeeper: Sendable {
             let known = await TableNames.ask(names, for: rows, by: time.now + .seconds(10), time: time)
             tail.problems += known.problems
             tail.isNamed = known.problems.isEmpty
-            // Tables of the catalogue that were rewritten look like users' tables until they have a name.
+            // Rewritten system catalogs are indistinguishable from user tables until their names are resolved, so the
+            // rows are counted again.
             let catalogue = known.rewrittenCatalogue
             if !catalogue.isEmpty, let better = try? await read(fork, catalogue: catalogue) { rows = better.rows }
             tail.loss = Loss(rows, known)
@@ -62,7 +66,8 @@ package struct TailKeeper: Sendable {
         } else if found.problems.isEmpty {
             tail.loss = Loss()
         }
-        // If the WAL was not read to its end and nothing was found, the loss stays unknown and the WAL is kept.
+        // If no transactions were found but the WAL was not read to its end, the loss is unknown and the WAL is
+        // preserved.
         return await write(tail, tail.loss?.isNothing == true ? nil : found, tables)
     }
 
@@ -77,8 +82,9 @@ package struct TailKeeper: Sendable {
         _ = await write(tail, nil)
     }
 
-    /// Asks for names again where the leader could not be asked: `names` is this member's own server by now, with the cluster's
-    /// catalogue. Also adds the definitions to WAL that an earlier version has kept.
+    /// Resolves the table names that could not be fetched from the leader. `names` is a connection to the local server,
+    /// which has the cluster's catalogs by this time. This also adds table definitions to WAL that an earlier release
+    /// preserved.
     func nameTables(_ names: ConnectionString) async {
         let kept = kept
         let pending = await offPool {
@@ -137,9 +143,9 @@ package struct TailKeeper: Sendable {
         }
     }
 
-    // MARK: keeping
+    // MARK: Storage
 
-    /// `found`: nil when there is no WAL worth keeping.
+    /// Stores the tail. `found` is nil if there is no WAL worth preserving.
     private func write(_ tail: LostTail, _ found: Found?, _ tables: KeptTables? = nil) async -> LostTail {
         let (kept, settings, time, logger) = (kept, server.settings.lostWAL, time, logger)
         let permission = Permission.current
@@ -176,7 +182,8 @@ package struct TailKeeper: Sendable {
         }
     }
 
-    /// The files from the beginning on, and of the last one what was written.
+    /// Returns the segment files to copy and their lengths. The last segment is copied only up to the last written
+    /// page.
     private static func files(_ found: Found, until end: LSN) -> [(name: String, count: Int)] {
         let wal = found.wal
         let (first, last) = (wal.segment(of: found.begin), wal.segment(of: LSN(max(end.rawValue, 1) - 1)))
@@ -189,7 +196,7 @@ package struct TailKeeper: Sendable {
         }
     }
 
-    /// Why `size` more bytes can't be kept. A twentieth of the disk stays free: PostgreSQL needs it more.
+    /// Returns the reason why another `size` bytes cannot be stored. 5% of the volume is left free for PostgreSQL.
     private static func obstacle(to size: Int, in place: FilePath, _ limit: Int) -> String? {
         if size == 0 { return nil }
         if size > limit { return "it has \(size) bytes, and postgresql.lost_wal.size is \(limit)" }
@@ -199,7 +206,8 @@ package struct TailKeeper: Sendable {
 }
 
 extension LostTail {
-    /// Nothing would be won by keeping `other`, which is the same end of WAL, read once more.
+    /// Returns whether this record has at least as much information as `other`, which is a later scan of the same WAL
+    /// tail.
     fileprivate func tells(asMuchAs other: LostTail) -> Bool {
         guard loss != nil else { return other.loss == nil }
         if other.loss == nil { return true }

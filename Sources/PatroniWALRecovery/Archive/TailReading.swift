@@ -1,4 +1,4 @@
-// Reads what a server has committed behind the place where the leader's history leaves its own. Blocking.
+// Reads the transactions that a server committed after its history diverged from the leader's. All functions block.
 
 import PatroniClusterModel
 import PatroniPlatform
@@ -9,21 +9,22 @@ import PatroniWAL
 struct TailReading: Sendable {
     let wal: WALFolder
     let fork: LSN
-    /// The server's WAL is known to reach this far at least.
+    /// A lower bound for the end of the server's WAL.
     var reached = LSN.zero
-    /// The longest wait for the rows; the answer says what is left out.
+    /// The deadline for counting rows. If it passes, the result reports what was omitted.
     let deadline: Moment
     let time: any TimeSource
-    /// A task that is called off has to end soon.
+    /// The job's token, which is polled so that a cancelled job stops promptly.
     var permission = Permission()
 
     private var isOver: Bool { permission.isCalledOff || time.now >= deadline }
 
-    /// Where the WAL is known to end, from the control file and from the last valid record. Reading that stops earlier is incomplete.
+    /// Returns the known end of the WAL, from the control file and the last valid record. A scan that stops earlier is
+    /// incomplete.
     private func knownEnd() -> LSN { max(fork, reached, wal.endOfLastRecord(from: fork) ?? fork) }
 
-    /// Returns false only if the WAL was read to its known end, and no transaction was committed or prepared after the fork.
-    /// Much faster than counting rows.
+    /// Returns false only if the WAL was read to its known end and no transaction was committed or prepared after the
+    /// fork. This is much faster than counting rows.
     func mayHaveTransactions() -> Bool {
         var reader = WALReader(wal.header, wal, from: fork)
         while let record = reader.next() {
@@ -32,11 +33,13 @@ struct TailReading: Sendable {
         return reader.position < knownEnd()
     }
 
-    /// Where to begin: as far before the fork as transactions reach that were open there. At most `limit` files more.
+    /// Returns an LSN early enough to cover the transactions that were open at the fork, at most `limit` segments
+    /// before it.
     func beginning(limit: Int = 64) -> LSN {
         var segment = wal.segment(of: fork)
         var oldest: UInt32?
-        // Where so much is written that the notes are far apart, this is no reason to come back much later.
+        // Under heavy write load, running-transactions records are far apart. The time limit keeps the search from
+        // delaying the rejoin.
         let end = time.now + .seconds(15)
         for _ in 0..<limit where time.now < end {
             let (first, last) = running(in: segment)
@@ -48,7 +51,7 @@ struct TailReading: Sendable {
         return wal.start(of: segment)
     }
 
-    /// The first and the last note of running transactions in one file, before the fork.
+    /// Returns the first and last running-transactions records in a segment that precede the fork.
     private func running(in segment: UInt64) -> (first: RunningTransactions?, last: RunningTransactions?) {
         guard var reader = WALReader(wal.header, wal, firstAfter: wal.start(of: segment)) else { return (nil, nil) }
         let end = min(fork, wal.start(of: segment + 1))
@@ -61,10 +64,11 @@ struct TailReading: Sendable {
         return (first, last)
     }
 
-    /// Counts the transactions after the fork, skipping WAL that cannot be read. `rows.end` is the known end of the WAL.
+    /// Counts the transactions after the fork, skipping WAL that cannot be read. `rows.end` is the known end of the
+    /// WAL.
     ///
-    /// - Parameter catalogue: Files of the system catalog that initdb did not create.
-    /// - Returns: The counts, and the reasons why they might be too low.
+    /// The set of relation files lists the system catalogs that were rewritten after initdb. The result contains the
+    /// counts and the reasons why they might be too low.
     func rows(
         from begin: LSN, catalogue: Set<RelationFile> = []
     ) throws(WALProblem) -> (rows: CommittedRows, problems: [String]) {

@@ -13,7 +13,7 @@ struct EtcdRestore: Sendable {
     let node: MachineRecord
     /// The addresses of all voters, sorted.
     let voters: [String]
-    /// The same on every node that restores the same file with the same voters and attempt.
+    /// An ID that is the same on every node that restores the same file with the same voters and attempt number.
     let id: String
 
     private var host: Host { snapshot.host }
@@ -35,7 +35,7 @@ struct EtcdRestore: Sendable {
         (self.snapshot, self.node, self.voters) = (snapshot, node, voters)
     }
 
-    /// Whether the member already has the data of this restore. Throws if the ID cannot be used again.
+    /// Returns whether the member already has the data of this restore. Throws if the ID cannot be used again.
     func isComplete() throws(MachineFailure) -> Bool {
         let journal = try RestoreJournal.read(layout)
         guard journal.completed.contains(id) else { return false }
@@ -59,8 +59,8 @@ struct EtcdRestore: Sendable {
         }
     }
 
-    /// etcd must be stopped. Returns the directory in which the previous data is kept, if there was any. If this is interrupted,
-    /// it can be repeated.
+    /// Replaces the data and returns the directory in which any previous data is kept. etcd must be stopped. This can
+    /// be repeated after an interruption.
     func replaceData() async throws(MachineFailure) -> FilePath? {
         // Both renames stay inside the data directory, which might be a mount point.
         if !FileReading.exists(layout.etcdData) { try OwnedFile.folder(layout.etcdData, of: layout.etcd, mode: 0o700) }

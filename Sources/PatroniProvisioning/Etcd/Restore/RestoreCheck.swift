@@ -1,4 +1,4 @@
-// Whether a snapshot can be restored under the PostgreSQL cluster as it is now.
+// Checks whether a snapshot can be restored safely, given the current state of the PostgreSQL cluster.
 
 import PatroniClusterModel
 import PatroniConfiguration
@@ -16,7 +16,8 @@ struct RestoreCheck: Sendable {
     /// The addresses of nodes whose agent does not respond. This includes other witnesses.
     var unreachable: [String] = []
 
-    /// `force` accepts an election that some nodes do not take part in. It overrides nothing else.
+    /// Returns the reason why the snapshot cannot be restored. `force` only accepts an election in which some nodes do
+    /// not take part.
     func obstacle(to snapshot: SnapshotFile.Contents, scope: String, force: Bool) -> String? {
         guard let identifier = snapshot.systemIdentifier, SystemIdentifier(identifier) != nil else {
             return "the snapshot does not contain cluster \"\(scope)\""

@@ -4,12 +4,13 @@ import PatroniPlatform
 import PatroniSupport
 import SystemPackage
 
-/// A restore's ID determines etcd's cluster and member IDs. It is never used twice on a node, because the member would forget
-/// the votes and log entries that it has acknowledged.
+/// A restore's ID determines etcd's cluster and member IDs. It is never used twice on a node, because the member would
+/// lose the votes and log entries that it has acknowledged.
 struct RestoreJournal: Sendable, Equatable {
-    /// The oldest first.
+    /// The IDs of the completed restores, oldest first.
     var completed: [String] = []
-    /// While this is set, the data directory might be empty, and etcd is not allowed to start. It could bootstrap a second cluster.
+    /// While this is set, etcd is not allowed to start, because its data directory might be empty and it could
+    /// bootstrap a second cluster.
     var isReplacingData = false
 
     private static func file(_ layout: Layout) -> FilePath { layout.etcdConfiguration.appending("restores.json") }

@@ -10,7 +10,7 @@ import SystemPackage
 struct SnapshotFile: Sendable {
     /// What the snapshot records about one PostgreSQL cluster.
     struct Contents: Sendable, Equatable {
-        /// Nil if the snapshot does not contain the cluster.
+        /// The cluster's system identifier, or nil if the snapshot does not contain the cluster.
         var systemIdentifier: String?
         var isUpgradeUnderway = false
         var members: Set<String> = []
@@ -19,7 +19,7 @@ struct SnapshotFile: Sendable {
 
     let host: Host
     let path: FilePath
-    /// For a copy of etcd's database file, which has no checksum.
+    /// Whether to accept a copy of etcd's database file, which has no checksum.
     var skipsHashCheck = false
 
     var size: Int64 {
@@ -97,7 +97,8 @@ struct SnapshotFile: Sendable {
         return try result.get()
     }
 
-    /// A witness does not know the cluster's namespace, so the keys are found by their ending.
+    /// Reads the cluster's keys. They are matched by suffix, because a witness has no record of the cluster's
+    /// namespace.
     private func contents(scope: String, at url: String) async throws(MachineFailure) -> Contents {
         let admin = try EtcdAdmin(host, seeds: [url])
         let everything: JSONObject = ["key": "AA==", "range_end": "AA==", "keys_only": true]
